@@ -15,6 +15,7 @@ import (
 	"waypoint/agent/leader/layers"
 	"waypoint/agent/leader/notify"
 	"waypoint/agent/leader/notify/send"
+	"waypoint/agent/leader/outdated"
 	"waypoint/agent/leader/poll"
 	"waypoint/agent/leader/previews"
 	"waypoint/agent/leader/rollout"
@@ -44,6 +45,7 @@ import (
 	rpcmachine "waypoint/rpc/machine"
 	rpcnode "waypoint/rpc/node"
 	rpcnotify "waypoint/rpc/notify"
+	rpcoutdated "waypoint/rpc/outdated"
 	rpcport "waypoint/rpc/port"
 	rpcpreview "waypoint/rpc/preview"
 	rpcproject "waypoint/rpc/project"
@@ -197,6 +199,7 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 
 	backupScheduler := backups.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
 	a.afterRestore("volumes", backupScheduler.Run)
+	a.afterRestore("images", outdated.Scheduler{Store: store, Now: now, Logger: a.logger.Named("images")}.Run)
 
 	pruner := layers.Pruner{Store: store, Client: a.bucket.Client, Logger: a.logger.Named("layers")}
 	a.whileLeader("layers", pruner.Run)
@@ -254,6 +257,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
 		rpcrecipe.New(rpcrecipe.Config{State: replicated, Keyring: keyring}),
+		rpcoutdated.New(rpcoutdated.Config{State: replicated}),
 		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: keyring, Grant: a.bucket.Grant}),
 		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
 		rpcdeployment.New(rpcdeployment.Config{

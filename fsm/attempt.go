@@ -127,6 +127,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	dropSnapshotsOf(o, row)
 	dropEarlierBackups(o, row)
 	recordRestoreTest(o, row)
+	recordImageJob(o, row)
 	finishRestoreByDeployment(o, row)
 	releaseCheckpointOf(o, row)
 }

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/updatepb"
 	"waypoint/api/versionpb"
@@ -426,6 +427,8 @@ func (d drawer) copies() proto.Message {
 			&commandpb.CheckpointsForget{Ids: []string{d.id("c")}},
 			&commandpb.UpdateAdvance{Fence: fence, Step: pick(d, "step", updatepb.Step_STEP_BEGIN, updatepb.Step_STEP_FAIL)},
 			&commandpb.RestoreTestSet{Project: "shop", Workspace: "default", Off: true},
+			&commandpb.ImagesReport{Request: &outdatedpb.ReportRequest{Fence: fence}},
+			&commandpb.ImagesConfigure{Request: &outdatedpb.ConfigureRequest{Project: "shop", Workspace: "default", DailyOff: new(true)}},
 			&commandpb.VolumesLeaveOut{Request: &checkpointpb.LeaveOutRequest{Fence: fence, Volumes: []string{id}}})
 	case "placed":
 		return &commandpb.CopiesPlaced{Request: &copiespb.PlacedRequest{Fence: fence, Id: id, Generation: v.GetGeneration(), Node: "node"}}

@@ -90,6 +90,8 @@ func addAppKinds(k kinds) {
 	add(k, nodeVersion5, deploymentsSleep, aboutCluster)
 	add(k, nodeVersion5, deploymentsWake, aboutCluster)
 	add(k, nodeVersion6, updateAdvance, aboutCallingJob)
+	add(k, nodeVersion6, imagesReport, aboutCallingJob)
+	add(k, nodeVersion6, imagesConfigure, aboutImagesConfigure)
 	add(k, 1, releaseCreate, aboutNewRelease)
 	add(k, 1, releaseFinish, aboutRelease)
 	add(k, 1, instanceAttach, aboutNewInstance)

@@ -133,6 +133,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	revertAfter(o, row)
 	settleUpgradeAfter(o, row)
 	recordRestoreTest(o, row)
+	recordImageJob(o, row)
 	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
 }
 

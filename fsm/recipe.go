@@ -53,11 +53,15 @@ func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
 		row.Volumes = append(row.Volumes, v.GetName())
 	}
 	state.Put(o.WriteTx, row)
+	noteDeployedBuild(o, row)
 	return done(d.GetId()), nil
 }
 
 // restoredRecipe returns the recipe from which the calling job deploys an app, or nil.
 func restoredRecipe(o *op, ref *apppb.Ref) *recipepb.Recipe {
+	if o.caller.job.GetSpec().UpdatesImages() {
+		return o.Recipe(o.ServingDeployment(ref).GetId())
+	}
 	checkpoint := o.Checkpoint(o.caller.job.GetSpec().GetCheckpoint().GetId())
 	if o.caller.job.GetSpec().BeginsRehearsal() {
 		checkpoint = o.CheckpointOf(o.caller.job)

@@ -112,6 +112,8 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	// So is whether a workspace waits for its data, and whether its backups have passed a test.
 	row.Restores = current.GetRestores()
 	row.RestoreTests = current.GetRestoreTests()
+	// A weekly update must not repeat a build that has failed since.
+	row.ImageRecords = current.GetImageRecords()
 	// The settings of backups come with deployments, and the store may have a newer password by now.
 	row.Backups = current.GetBackups()
 	row.LeftOutVolumes = current.GetLeftOutVolumes()

@@ -35,6 +35,7 @@ import (
 	lockpb "waypoint/api/lockpb"
 	machinepb "waypoint/api/machinepb"
 	notifypb "waypoint/api/notifypb"
+	outdatedpb "waypoint/api/outdatedpb"
 	portpb "waypoint/api/portpb"
 	previewpb "waypoint/api/previewpb"
 	projectpb "waypoint/api/projectpb"
@@ -102,7 +103,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -302,6 +303,8 @@ type Command struct {
 	//	*Command_CheckpointsForget
 	//	*Command_VolumesLeaveOut
 	//	*Command_RestoreTestSet
+	//	*Command_ImagesReport
+	//	*Command_ImagesConfigure
 	//	*Command_MachineLabel
 	//	*Command_PortRangesChange
 	//	*Command_PortsReport
@@ -1583,6 +1586,24 @@ func (x *Command) GetRestoreTestSet() *RestoreTestSet {
 	return nil
 }
 
+func (x *Command) GetImagesReport() *ImagesReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ImagesReport); ok {
+			return x.ImagesReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetImagesConfigure() *ImagesConfigure {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ImagesConfigure); ok {
+			return x.ImagesConfigure
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineLabel() *MachineLabel {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineLabel); ok {
@@ -2154,6 +2175,14 @@ type Command_RestoreTestSet struct {
 	RestoreTestSet *RestoreTestSet `protobuf:"bytes,650,opt,name=restore_test_set,json=restoreTestSet,proto3,oneof"` // 6
 }
 
+type Command_ImagesReport struct {
+	ImagesReport *ImagesReport `protobuf:"bytes,750,opt,name=images_report,json=imagesReport,proto3,oneof"` // 6
+}
+
+type Command_ImagesConfigure struct {
+	ImagesConfigure *ImagesConfigure `protobuf:"bytes,751,opt,name=images_configure,json=imagesConfigure,proto3,oneof"` // 6
+}
+
 type Command_MachineLabel struct {
 	MachineLabel *MachineLabel `protobuf:"bytes,321,opt,name=machine_label,json=machineLabel,proto3,oneof"` // 5
 }
@@ -2436,6 +2465,10 @@ func (*Command_VolumesLeaveOut) isCommand_Kind() {}
 
 func (*Command_RestoreTestSet) isCommand_Kind() {}
 
+func (*Command_ImagesReport) isCommand_Kind() {}
+
+func (*Command_ImagesConfigure) isCommand_Kind() {}
+
 func (*Command_MachineLabel) isCommand_Kind() {}
 
 func (*Command_PortRangesChange) isCommand_Kind() {}
@@ -2628,6 +2661,96 @@ func (x *VolumesLeaveOut) GetRequest() *checkpointpb.LeaveOutRequest {
 	return nil
 }
 
+// ImagesReport records what registries have told the calling job.
+type ImagesReport struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Request       *outdatedpb.ReportRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagesReport) Reset() {
+	*x = ImagesReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagesReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagesReport) ProtoMessage() {}
+
+func (x *ImagesReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagesReport.ProtoReflect.Descriptor instead.
+func (*ImagesReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ImagesReport) GetRequest() *outdatedpb.ReportRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// ImagesConfigure sets the daily check or the weekly window of a workspace.
+type ImagesConfigure struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Request       *outdatedpb.ConfigureRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagesConfigure) Reset() {
+	*x = ImagesConfigure{}
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagesConfigure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagesConfigure) ProtoMessage() {}
+
+func (x *ImagesConfigure) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagesConfigure.ProtoReflect.Descriptor instead.
+func (*ImagesConfigure) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ImagesConfigure) GetRequest() *outdatedpb.ConfigureRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // RestoreTestSet turns the weekly test of a workspace off or on.
 type RestoreTestSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2640,7 +2763,7 @@ type RestoreTestSet struct {
 
 func (x *RestoreTestSet) Reset() {
 	*x = RestoreTestSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2775,7 @@ func (x *RestoreTestSet) String() string {
 func (*RestoreTestSet) ProtoMessage() {}
 
 func (x *RestoreTestSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2788,7 @@ func (x *RestoreTestSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreTestSet.ProtoReflect.Descriptor instead.
 func (*RestoreTestSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RestoreTestSet) GetProject() string {
@@ -2700,7 +2823,7 @@ type BucketSet struct {
 
 func (x *BucketSet) Reset() {
 	*x = BucketSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2835,7 @@ func (x *BucketSet) String() string {
 func (*BucketSet) ProtoMessage() {}
 
 func (x *BucketSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2848,7 @@ func (x *BucketSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSet.ProtoReflect.Descriptor instead.
 func (*BucketSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BucketSet) GetSettings() *bucketpb.Settings {
@@ -2754,7 +2877,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2889,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2902,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -2874,7 +2997,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +3009,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +3022,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -3048,7 +3171,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3183,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3196,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -3115,7 +3238,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3250,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3263,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -3172,7 +3295,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3184,7 +3307,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3197,7 +3320,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -3253,7 +3376,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3265,7 +3388,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3278,7 +3401,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -3311,7 +3434,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3446,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3459,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3399,7 +3522,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3534,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3547,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -3453,7 +3576,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3588,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3601,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3515,7 +3638,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3527,7 +3650,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3540,7 +3663,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -3588,7 +3711,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3723,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3736,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -3634,7 +3757,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3769,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3782,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -3686,7 +3809,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +3821,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +3834,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -3731,7 +3854,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3866,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3879,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -3783,7 +3906,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3918,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3931,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -3874,7 +3997,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +4009,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +4022,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -3942,7 +4065,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +4077,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +4090,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -4007,7 +4130,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4142,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4155,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -4046,7 +4169,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4181,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4194,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -4100,7 +4223,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4235,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4248,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Secret) GetName() string {
@@ -4158,7 +4281,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4293,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4306,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -4197,7 +4320,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4332,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4345,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -4242,7 +4365,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4377,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4390,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -4295,7 +4418,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4430,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4443,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4350,7 +4473,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4485,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4498,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4405,7 +4528,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4417,7 +4540,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4430,7 +4553,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4470,7 +4593,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4605,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4618,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4519,7 +4642,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4654,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4667,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4625,7 +4748,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4760,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4773,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 type NodeUpsert struct {
@@ -4662,7 +4785,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4797,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4810,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4707,7 +4830,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4842,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4855,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4758,7 +4881,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +4893,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +4906,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4807,7 +4930,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4819,7 +4942,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4832,7 +4955,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -4867,7 +4990,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +5002,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +5015,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4921,7 +5044,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5056,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5069,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4979,7 +5102,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5114,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5127,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -5023,7 +5146,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5035,7 +5158,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5048,7 +5171,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -5068,7 +5191,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5203,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5216,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -5115,7 +5238,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5127,7 +5250,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5140,7 +5263,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -5178,7 +5301,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5190,7 +5313,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5203,7 +5326,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -5262,7 +5385,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5397,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5410,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5393,7 +5516,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5528,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5541,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -5452,7 +5575,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5587,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5477,7 +5600,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5497,7 +5620,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5632,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5645,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5541,7 +5664,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5676,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5689,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -5587,7 +5710,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5722,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5735,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5640,7 +5763,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5652,7 +5775,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5665,7 +5788,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5685,7 +5808,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5820,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5833,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5731,7 +5854,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5743,7 +5866,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5756,7 +5879,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5785,7 +5908,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5797,7 +5920,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5810,7 +5933,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -5846,7 +5969,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5981,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5994,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -5904,7 +6027,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5916,7 +6039,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5929,7 +6052,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -5951,7 +6074,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5963,7 +6086,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5976,7 +6099,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -6081,7 +6204,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6093,7 +6216,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6106,7 +6229,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -6128,7 +6251,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6140,7 +6263,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6153,7 +6276,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -6186,7 +6309,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6321,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6334,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -6233,7 +6356,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6245,7 +6368,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6258,7 +6381,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -6294,7 +6417,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6429,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6442,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6352,7 +6475,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6364,7 +6487,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6377,7 +6500,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6394,7 +6517,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6406,7 +6529,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6419,7 +6542,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6469,7 +6592,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6604,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6617,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6527,7 +6650,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6539,7 +6662,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6552,7 +6675,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -6565,7 +6688,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +6700,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +6713,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -6609,7 +6732,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6621,7 +6744,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6634,7 +6757,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 type BuildCreate struct {
@@ -6646,7 +6769,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6658,7 +6781,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6671,7 +6794,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6693,7 +6816,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6705,7 +6828,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6718,7 +6841,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6759,7 +6882,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6771,7 +6894,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6784,7 +6907,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6813,7 +6936,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6948,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6961,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6879,7 +7002,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6891,7 +7014,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6904,7 +7027,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6931,7 +7054,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6943,7 +7066,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6956,7 +7079,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6978,7 +7101,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6990,7 +7113,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7003,7 +7126,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7036,7 +7159,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7048,7 +7171,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7061,7 +7184,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7084,7 +7207,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7096,7 +7219,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7109,7 +7232,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7158,7 +7281,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7170,7 +7293,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7183,7 +7306,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7219,7 +7342,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7231,7 +7354,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7244,7 +7367,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7377,7 +7500,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7389,7 +7512,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7402,7 +7525,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7422,7 +7545,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7434,7 +7557,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7447,7 +7570,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7469,7 +7592,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7604,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7617,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7524,7 +7647,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7536,7 +7659,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7549,7 +7672,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7580,7 +7703,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7592,7 +7715,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7605,7 +7728,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7645,7 +7768,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +7780,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +7793,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7693,7 +7816,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7705,7 +7828,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7718,7 +7841,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7768,7 +7891,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +7903,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +7916,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7821,7 +7944,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7833,7 +7956,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7846,7 +7969,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7883,7 +8006,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7895,7 +8018,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7908,7 +8031,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7942,7 +8065,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7954,7 +8077,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7967,7 +8090,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8001,7 +8124,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +8136,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +8149,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8103,7 +8226,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8115,7 +8238,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8128,7 +8251,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8159,7 +8282,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8294,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8307,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8232,7 +8355,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8244,7 +8367,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8257,7 +8380,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -8313,7 +8436,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8325,7 +8448,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8338,7 +8461,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8357,7 +8480,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8369,7 +8492,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8382,7 +8505,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8404,7 +8527,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8416,7 +8539,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8429,7 +8552,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8463,7 +8586,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8475,7 +8598,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8488,7 +8611,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8510,7 +8633,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8522,7 +8645,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8535,7 +8658,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8569,7 +8692,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8704,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8717,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8624,7 +8747,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8636,7 +8759,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8649,7 +8772,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8691,7 +8814,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8703,7 +8826,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8716,7 +8839,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8743,7 +8866,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8755,7 +8878,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8768,7 +8891,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8789,7 +8912,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8801,7 +8924,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8814,7 +8937,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8841,7 +8964,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8853,7 +8976,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8866,7 +8989,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8898,7 +9021,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +9033,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +9046,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8980,7 +9103,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8992,7 +9115,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9005,7 +9128,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9040,7 +9163,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9052,7 +9175,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9065,7 +9188,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9094,7 +9217,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9106,7 +9229,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9119,7 +9242,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9159,7 +9282,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9171,7 +9294,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9184,7 +9307,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9238,7 +9361,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9250,7 +9373,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9263,7 +9386,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9282,7 +9405,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9294,7 +9417,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9307,7 +9430,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -9326,7 +9449,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9461,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9474,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9371,7 +9494,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9383,7 +9506,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9396,7 +9519,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9416,7 +9539,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9428,7 +9551,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9441,7 +9564,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9460,7 +9583,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9472,7 +9595,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9485,7 +9608,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9506,7 +9629,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9518,7 +9641,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9531,7 +9654,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9559,7 +9682,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9571,7 +9694,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9584,7 +9707,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9615,7 +9738,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9627,7 +9750,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9640,7 +9763,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9685,7 +9808,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9697,7 +9820,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9710,7 +9833,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9759,7 +9882,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9771,7 +9894,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9784,7 +9907,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9817,7 +9940,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9829,7 +9952,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9842,7 +9965,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9904,7 +10027,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9916,7 +10039,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9929,7 +10052,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9950,7 +10073,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9962,7 +10085,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9975,7 +10098,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10002,7 +10125,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10014,7 +10137,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10027,7 +10150,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10047,7 +10170,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10059,7 +10182,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10072,7 +10195,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10096,7 +10219,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10108,7 +10231,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10121,7 +10244,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10174,7 +10297,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10186,7 +10309,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10199,7 +10322,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10259,7 +10382,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10271,7 +10394,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10284,7 +10407,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -10339,7 +10462,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10351,7 +10474,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10364,7 +10487,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10384,7 +10507,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10396,7 +10519,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10409,7 +10532,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10436,7 +10559,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +10571,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +10584,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10483,7 +10606,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10495,7 +10618,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10508,7 +10631,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10535,7 +10658,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10547,7 +10670,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10560,7 +10683,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10580,7 +10703,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10592,7 +10715,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10605,7 +10728,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10627,7 +10750,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10639,7 +10762,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10652,7 +10775,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10683,7 +10806,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10695,7 +10818,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10708,7 +10831,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10749,7 +10872,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10761,7 +10884,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10774,7 +10897,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10804,7 +10927,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10816,7 +10939,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10829,7 +10952,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10893,7 +11016,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10905,7 +11028,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10918,7 +11041,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10945,7 +11068,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11080,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11093,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10990,7 +11113,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11002,7 +11125,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11015,7 +11138,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11035,7 +11158,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11047,7 +11170,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11060,7 +11183,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11080,7 +11203,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11092,7 +11215,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11105,7 +11228,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11125,7 +11248,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11137,7 +11260,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11150,7 +11273,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11172,7 +11295,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11184,7 +11307,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11197,7 +11320,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11225,7 +11348,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11237,7 +11360,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11250,7 +11373,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -11281,7 +11404,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11293,7 +11416,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11306,7 +11429,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11340,7 +11463,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11352,7 +11475,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11365,7 +11488,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11385,7 +11508,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11397,7 +11520,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11410,7 +11533,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11436,7 +11559,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11448,7 +11571,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11461,7 +11584,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11502,7 +11625,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11514,7 +11637,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11527,7 +11650,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -11555,7 +11678,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11567,7 +11690,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11580,7 +11703,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11608,10 +11731,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xbcN\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd5O\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11779,6 +11902,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x12checkpoints_forget\x18\xe4\x04 \x01(\v2#.waypoint.command.CheckpointsForgetH\x00R\x11checkpointsForget\x12P\n" +
 	"\x11volumes_leave_out\x18\xe5\x04 \x01(\v2!.waypoint.command.VolumesLeaveOutH\x00R\x0fvolumesLeaveOut\x12M\n" +
 	"\x10restore_test_set\x18\x8a\x05 \x01(\v2 .waypoint.command.RestoreTestSetH\x00R\x0erestoreTestSet\x12F\n" +
+	"\rimages_report\x18\xee\x05 \x01(\v2\x1e.waypoint.command.ImagesReportH\x00R\fimagesReport\x12O\n" +
+	"\x10images_configure\x18\xef\x05 \x01(\v2!.waypoint.command.ImagesConfigureH\x00R\x0fimagesConfigure\x12F\n" +
 	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
 	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
 	"\fports_report\x18\xdf\x02 \x01(\v2\x1d.waypoint.command.PortsReportH\x00R\vportsReportB\x06\n" +
@@ -11791,7 +11916,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x11CheckpointsForget\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"Q\n" +
 	"\x0fVolumesLeaveOut\x12>\n" +
-	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"Z\n" +
+	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"J\n" +
+	"\fImagesReport\x12:\n" +
+	"\arequest\x18\x01 \x01(\v2 .waypoint.outdated.ReportRequestR\arequest\"P\n" +
+	"\x0fImagesConfigure\x12=\n" +
+	"\arequest\x18\x01 \x01(\v2#.waypoint.outdated.ConfigureRequestR\arequest\"Z\n" +
 	"\x0eRestoreTestSet\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
@@ -12447,7 +12576,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 160)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 162)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12456,575 +12585,583 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*CheckpointFinish)(nil),                // 4: waypoint.command.CheckpointFinish
 	(*CheckpointsForget)(nil),               // 5: waypoint.command.CheckpointsForget
 	(*VolumesLeaveOut)(nil),                 // 6: waypoint.command.VolumesLeaveOut
-	(*RestoreTestSet)(nil),                  // 7: waypoint.command.RestoreTestSet
-	(*BucketSet)(nil),                       // 8: waypoint.command.BucketSet
-	(*Result)(nil),                          // 9: waypoint.command.Result
-	(*Rows)(nil),                            // 10: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 11: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 12: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 13: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 14: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 15: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 16: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 17: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 18: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 19: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 20: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 21: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 22: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 23: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 24: waypoint.command.Authority
-	(*CA)(nil),                              // 25: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 26: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 27: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 28: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 29: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 30: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 31: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 32: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 33: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 34: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 35: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 36: waypoint.command.Restore
-	(*Noop)(nil),                            // 37: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 38: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 39: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 40: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 41: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 42: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 43: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 44: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 45: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 46: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 47: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 48: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 49: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 50: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 51: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 52: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 53: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 54: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 55: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 56: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 57: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 58: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 59: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 60: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 61: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 62: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 63: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 64: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 65: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 66: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 67: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 68: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 69: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 70: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 71: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 72: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 73: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 74: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 75: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 76: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 77: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 78: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 79: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 80: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 81: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 82: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 83: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 84: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 85: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 86: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 87: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 88: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 89: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 90: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 91: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 92: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 93: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 94: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 95: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 96: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 97: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 98: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 99: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 100: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 101: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 102: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 103: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 104: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 105: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 106: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 107: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 108: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 109: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 110: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 111: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 112: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 113: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 114: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 115: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 116: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 117: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 118: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 119: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 120: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 121: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 122: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 123: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 124: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 125: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 126: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 127: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 128: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 129: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 130: waypoint.command.LockExpire
-	(*Request)(nil),                         // 131: waypoint.command.Request
-	(*Meta)(nil),                            // 132: waypoint.command.Meta
-	(*Counters)(nil),                        // 133: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 134: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 135: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 136: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 137: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 138: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 139: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 140: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 141: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 142: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 143: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 144: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 145: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 146: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 147: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 148: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 149: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 150: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 151: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 152: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 153: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 154: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 155: waypoint.command.CopiesAdvance
-	nil,                                     // 156: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 157: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 158: waypoint.command.RestartGrant.Instance
-	nil,                                     // 159: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 160: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 161: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 162: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 163: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 164: waypoint.checkpoint.LeaveOutRequest
-	(*bucketpb.Settings)(nil),               // 165: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 166: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 167: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 168: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 169: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 170: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 171: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 172: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 173: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 174: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 175: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 176: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 177: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 178: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 179: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 180: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 181: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 182: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 183: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 184: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 185: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 186: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 187: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 188: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 189: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 190: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 191: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 192: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 193: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 194: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 195: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 196: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 197: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 198: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 199: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 200: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 201: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 202: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 203: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 204: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 205: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 206: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 207: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 208: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 209: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 210: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 211: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 212: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 213: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 214: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 215: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 216: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 217: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 218: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 219: waypoint.job.Stage
-	(jobpb.State)(0),                        // 220: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 221: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 222: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 223: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 224: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 225: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 226: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 227: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 228: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 229: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 230: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 231: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 232: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 233: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 234: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 235: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 236: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 237: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 238: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 239: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 240: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 241: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 242: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 243: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 244: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 245: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 246: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 247: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 248: waypoint.copies.Round
+	(*ImagesReport)(nil),                    // 7: waypoint.command.ImagesReport
+	(*ImagesConfigure)(nil),                 // 8: waypoint.command.ImagesConfigure
+	(*RestoreTestSet)(nil),                  // 9: waypoint.command.RestoreTestSet
+	(*BucketSet)(nil),                       // 10: waypoint.command.BucketSet
+	(*Result)(nil),                          // 11: waypoint.command.Result
+	(*Rows)(nil),                            // 12: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 13: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 14: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 15: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 16: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 17: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 18: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 19: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 20: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 21: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 22: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 23: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 24: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 25: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 26: waypoint.command.Authority
+	(*CA)(nil),                              // 27: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 28: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 29: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 30: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 31: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 32: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 33: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 34: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 35: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 36: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 37: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 38: waypoint.command.Restore
+	(*Noop)(nil),                            // 39: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 40: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 41: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 42: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 43: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 44: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 45: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 46: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 47: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 48: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 49: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 50: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 51: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 52: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 53: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 54: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 55: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 56: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 57: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 58: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 59: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 60: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 61: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 62: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 63: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 64: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 65: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 66: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 67: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 68: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 69: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 70: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 71: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 72: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 73: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 74: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 75: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 76: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 77: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 78: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 79: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 80: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 81: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 82: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 83: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 84: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 85: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 86: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 87: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 88: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 89: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 90: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 91: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 92: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 93: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 94: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 95: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 96: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 97: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 98: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 99: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 100: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 101: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 102: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 103: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 104: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 105: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 106: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 107: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 108: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 109: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 110: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 111: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 112: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 113: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 114: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 115: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 116: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 117: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 118: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 119: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 120: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 121: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 122: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 123: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 124: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 125: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 126: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 127: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 128: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 129: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 130: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 131: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 132: waypoint.command.LockExpire
+	(*Request)(nil),                         // 133: waypoint.command.Request
+	(*Meta)(nil),                            // 134: waypoint.command.Meta
+	(*Counters)(nil),                        // 135: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 136: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 137: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 138: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 139: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 140: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 141: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 142: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 143: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 144: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 145: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 146: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 147: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 148: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 149: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 150: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 151: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 152: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 153: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 154: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 155: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 156: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 157: waypoint.command.CopiesAdvance
+	nil,                                     // 158: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 159: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 160: waypoint.command.RestartGrant.Instance
+	nil,                                     // 161: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 162: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 163: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 164: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 165: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 166: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 167: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 168: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 169: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 170: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 171: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 172: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 173: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 174: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 175: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 176: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 177: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 178: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 179: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 180: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 181: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 182: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 183: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 184: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 185: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 186: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 187: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 188: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 189: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 190: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 191: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 192: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 193: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 194: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 195: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 196: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 197: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 198: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 199: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 200: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 201: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 202: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 203: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 204: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 205: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 206: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 207: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 208: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 209: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 210: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 211: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 212: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 213: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 214: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 215: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 216: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 217: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 218: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 219: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 220: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 221: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 222: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 223: waypoint.job.Stage
+	(jobpb.State)(0),                        // 224: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 225: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 226: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 227: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 228: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 229: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 230: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 231: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 232: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 233: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 234: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 235: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 236: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 237: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 238: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 239: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 240: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 241: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 242: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 243: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 244: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 245: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 246: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 247: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 248: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 249: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 250: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 251: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 252: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	23,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	37,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	38,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	39,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	40,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	41,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	42,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	43,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	33,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	36,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	32,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	29,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	30,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	26,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	27,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	44,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	45,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	48,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	46,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	47,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	49,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	53,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	54,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	50,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	51,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	66,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	67,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	68,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	70,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	71,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	72,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	55,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	56,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	57,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	58,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	59,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	60,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	61,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	63,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	64,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	65,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	73,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	74,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	75,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	76,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	77,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	80,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	81,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	78,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	79,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	84,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	85,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	82,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	83,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	86,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	87,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	88,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	89,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	90,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	91,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	92,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	93,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	94,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	95,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	96,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	97,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	98,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	99,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	100, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	115, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	116, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	117, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	118, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	17,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	19,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	22,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	20,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	21,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	127, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	128, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	129, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	130, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	11,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	12,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	14,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	15,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	16,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	13,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	102, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	103, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	104, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	105, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	106, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	101, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	110, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	111, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	112, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	113, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	114, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	119, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	120, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	121, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	122, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	123, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	124, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	125, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	126, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	136, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	34,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	35,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	137, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	138, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	140, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	141, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	142, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	143, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	144, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	145, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	146, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	147, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	148, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	149, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	150, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	154, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	155, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	153, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	152, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	151, // 128: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	8,   // 129: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	52,  // 130: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	25,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	39,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	40,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	41,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	42,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	43,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	44,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	45,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	35,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	38,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	34,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	31,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	32,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	28,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	29,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	46,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	47,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	50,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	48,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	49,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	51,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	55,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	56,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	52,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	53,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	68,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	69,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	70,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	72,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	73,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	74,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	57,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	58,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	59,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	60,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	61,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	62,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	63,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	65,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	66,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	67,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	75,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	76,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	77,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	78,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	79,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	82,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	83,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	80,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	81,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	86,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	87,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	84,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	85,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	88,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	89,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	90,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	91,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	92,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	93,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	94,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	95,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	96,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	97,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	98,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	99,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	100, // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	101, // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	102, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	117, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	118, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	119, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	120, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	19,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	21,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	24,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	22,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	23,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	129, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	130, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	131, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	132, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	13,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	14,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	16,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	17,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	18,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	15,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	104, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	105, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	106, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	107, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	108, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	103, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	112, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	113, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	114, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	115, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	116, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	121, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	122, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	123, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	124, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	125, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	126, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	127, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	128, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	138, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	36,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	37,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	139, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	140, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	142, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	143, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	144, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	145, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	146, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	147, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	148, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	149, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	150, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	151, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	152, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	156, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	157, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	155, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	154, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	153, // 128: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 129: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	54,  // 130: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
 	3,   // 131: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
 	4,   // 132: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
 	5,   // 133: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
 	6,   // 134: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	7,   // 135: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	139, // 136: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	107, // 137: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	108, // 138: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	161, // 139: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	162, // 140: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	163, // 141: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	164, // 142: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	165, // 143: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	166, // 144: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	10,  // 145: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	167, // 146: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	168, // 147: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	169, // 148: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	170, // 149: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	171, // 150: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	172, // 151: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	173, // 152: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	174, // 153: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	175, // 154: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	176, // 155: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	177, // 156: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	178, // 157: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	179, // 158: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	180, // 159: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	181, // 160: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	182, // 161: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	183, // 162: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	184, // 163: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	185, // 164: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	161, // 165: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	186, // 166: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	168, // 167: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	168, // 168: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	161, // 169: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	161, // 170: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	187, // 171: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	161, // 172: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	18,  // 173: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	188, // 174: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	189, // 175: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	190, // 176: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	191, // 177: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	192, // 178: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	193, // 179: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	28,  // 180: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	168, // 181: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	25,  // 182: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	25,  // 183: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	25,  // 184: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	25,  // 185: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	194, // 186: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 187: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	25,  // 188: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	31,  // 189: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	193, // 190: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	194, // 191: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	169, // 192: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	178, // 193: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	177, // 194: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	195, // 195: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	196, // 196: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	133, // 197: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	172, // 198: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	173, // 199: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	197, // 200: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	193, // 201: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	168, // 202: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	168, // 203: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	156, // 204: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	193, // 205: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	198, // 206: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	198, // 207: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	199, // 208: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	200, // 209: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	201, // 210: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	202, // 211: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	203, // 212: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	204, // 213: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	205, // 214: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	206, // 215: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	206, // 216: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	62,  // 217: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	207, // 218: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	195, // 219: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	171, // 220: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	161, // 221: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	208, // 222: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	195, // 223: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	201, // 224: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	209, // 225: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	69,  // 226: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	210, // 227: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	172, // 228: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	161, // 229: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	173, // 230: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	174, // 231: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	168, // 232: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	161, // 233: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	161, // 234: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	161, // 235: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	175, // 236: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	161, // 237: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	211, // 238: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	212, // 239: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	213, // 240: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	157, // 241: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	158, // 242: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	214, // 243: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	194, // 244: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	215, // 245: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	216, // 246: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	161, // 247: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	217, // 248: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	218, // 249: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	161, // 250: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	219, // 251: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	161, // 252: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	220, // 253: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	221, // 254: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	161, // 255: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	222, // 256: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	187, // 257: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	177, // 258: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	187, // 259: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	161, // 260: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	177, // 261: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	187, // 262: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	187, // 263: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	161, // 264: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	223, // 265: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	187, // 266: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	222, // 267: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	224, // 268: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	109, // 269: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	187, // 270: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	194, // 271: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	194, // 272: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	187, // 273: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	187, // 274: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	225, // 275: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	226, // 276: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	178, // 277: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	196, // 278: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	227, // 279: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	181, // 280: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	228, // 281: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	229, // 282: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	194, // 283: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	194, // 284: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	194, // 285: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	194, // 286: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	194, // 287: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	194, // 288: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	230, // 289: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	231, // 290: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	9,   // 291: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	194, // 292: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	187, // 293: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	194, // 294: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	194, // 295: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	135, // 296: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	232, // 297: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	183, // 298: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	168, // 299: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	233, // 300: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	234, // 301: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	159, // 302: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	235, // 303: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	236, // 304: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	237, // 305: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	238, // 306: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	239, // 307: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	240, // 308: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	241, // 309: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	242, // 310: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	243, // 311: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	161, // 312: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	244, // 313: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	161, // 314: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	245, // 315: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	160, // 316: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	246, // 317: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	247, // 318: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	248, // 319: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	320, // [320:320] is the sub-list for method output_type
-	320, // [320:320] is the sub-list for method input_type
-	320, // [320:320] is the sub-list for extension type_name
-	320, // [320:320] is the sub-list for extension extendee
-	0,   // [0:320] is the sub-list for field type_name
+	9,   // 135: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 136: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 137: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	141, // 138: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	109, // 139: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	110, // 140: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	163, // 141: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	164, // 142: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	165, // 143: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	166, // 144: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	167, // 145: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	168, // 146: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	169, // 147: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	170, // 148: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	12,  // 149: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	171, // 150: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	172, // 151: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	173, // 152: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	174, // 153: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	175, // 154: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	176, // 155: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	177, // 156: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	178, // 157: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	179, // 158: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	180, // 159: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	181, // 160: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	182, // 161: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	183, // 162: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	184, // 163: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	185, // 164: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	186, // 165: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	187, // 166: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	188, // 167: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	189, // 168: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	163, // 169: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	190, // 170: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	172, // 171: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	172, // 172: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	163, // 173: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	163, // 174: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	191, // 175: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	163, // 176: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	20,  // 177: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	192, // 178: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	193, // 179: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	194, // 180: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	195, // 181: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	196, // 182: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	197, // 183: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	30,  // 184: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	172, // 185: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	27,  // 186: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	27,  // 187: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	27,  // 188: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	27,  // 189: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	198, // 190: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 191: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	27,  // 192: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	33,  // 193: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	197, // 194: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	198, // 195: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	173, // 196: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	182, // 197: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	181, // 198: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	199, // 199: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	200, // 200: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	135, // 201: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	176, // 202: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	177, // 203: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	201, // 204: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	197, // 205: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	172, // 206: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	172, // 207: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	158, // 208: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	197, // 209: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	202, // 210: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	202, // 211: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	203, // 212: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	204, // 213: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	205, // 214: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	206, // 215: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	207, // 216: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	208, // 217: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	209, // 218: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	210, // 219: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	210, // 220: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	64,  // 221: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	211, // 222: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	199, // 223: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	175, // 224: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	163, // 225: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	212, // 226: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	199, // 227: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	205, // 228: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	213, // 229: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	71,  // 230: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	214, // 231: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	176, // 232: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	163, // 233: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	177, // 234: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	178, // 235: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	172, // 236: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	163, // 237: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	163, // 238: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	163, // 239: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	179, // 240: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	163, // 241: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	215, // 242: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	216, // 243: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	217, // 244: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	159, // 245: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	160, // 246: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	218, // 247: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	198, // 248: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	219, // 249: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	220, // 250: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	163, // 251: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	221, // 252: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	222, // 253: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	163, // 254: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	223, // 255: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	163, // 256: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	224, // 257: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	225, // 258: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	163, // 259: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	226, // 260: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	191, // 261: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	181, // 262: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	191, // 263: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	163, // 264: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	181, // 265: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	191, // 266: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	191, // 267: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	163, // 268: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	227, // 269: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	191, // 270: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	226, // 271: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	228, // 272: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	111, // 273: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	191, // 274: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	198, // 275: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	198, // 276: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	191, // 277: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	191, // 278: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	229, // 279: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	230, // 280: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	182, // 281: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	200, // 282: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	231, // 283: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	185, // 284: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	232, // 285: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	233, // 286: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	198, // 287: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	198, // 288: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	198, // 289: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	198, // 290: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	198, // 291: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	198, // 292: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	234, // 293: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	235, // 294: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	11,  // 295: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	198, // 296: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	191, // 297: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	198, // 298: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	198, // 299: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	137, // 300: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	236, // 301: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	187, // 302: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	172, // 303: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	237, // 304: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	238, // 305: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	161, // 306: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	239, // 307: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	240, // 308: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	241, // 309: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	242, // 310: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	243, // 311: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	244, // 312: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	245, // 313: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	246, // 314: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	247, // 315: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	163, // 316: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	248, // 317: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	163, // 318: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	249, // 319: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	162, // 320: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	250, // 321: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	251, // 322: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	252, // 323: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	324, // [324:324] is the sub-list for method output_type
+	324, // [324:324] is the sub-list for method input_type
+	324, // [324:324] is the sub-list for extension type_name
+	324, // [324:324] is the sub-list for extension extendee
+	0,   // [0:324] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -13168,25 +13305,27 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CheckpointsForget)(nil),
 		(*Command_VolumesLeaveOut)(nil),
 		(*Command_RestoreTestSet)(nil),
+		(*Command_ImagesReport)(nil),
+		(*Command_ImagesConfigure)(nil),
 		(*Command_MachineLabel)(nil),
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[48].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[60].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[50].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[62].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[113].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[115].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   160,
+			NumMessages:   162,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

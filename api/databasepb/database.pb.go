@@ -325,6 +325,7 @@ type Spec struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Engine      string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"` // "postgres"
 	BaseImage   string                 `protobuf:"bytes,2,opt,name=base_image,json=baseImage,proto3" json:"base_image,omitempty"`
+	BaseDigest  string                 `protobuf:"bytes,750,opt,name=base_digest,json=baseDigest,proto3" json:"base_digest,omitempty"`                                                       // that the registry had for base_image when the image was made; empty: unknown
 	Parameters  map[string]string      `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the engine
 	Resources   map[string]string      `protobuf:"bytes,4,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`   // limits of each member
 	Store       *backuppb.Store        `protobuf:"bytes,5,opt,name=store,proto3" json:"store,omitempty"`                                                                                     // without secrets; its path is that of this database's backups
@@ -394,6 +395,13 @@ func (x *Spec) GetEngine() string {
 func (x *Spec) GetBaseImage() string {
 	if x != nil {
 		return x.BaseImage
+	}
+	return ""
+}
+
+func (x *Spec) GetBaseDigest() string {
+	if x != nil {
+		return x.BaseDigest
 	}
 	return ""
 }
@@ -2317,11 +2325,13 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\xe1\a\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\x83\b\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
-	"base_image\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tbaseImage\x12S\n" +
+	"base_image\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tbaseImage\x12 \n" +
+	"\vbase_digest\x18\xee\x05 \x01(\tR\n" +
+	"baseDigest\x12S\n" +
 	"\n" +
 	"parameters\x18\x03 \x03(\v2'.waypoint.database.Spec.ParametersEntryB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x01R\n" +

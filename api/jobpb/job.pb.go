@@ -58,6 +58,8 @@ const (
 	Operation_OPERATION_WORKSPACE_BACKUP  Operation = 610 // take a checkpoint of a workspace, and save it in the cluster's bucket; since node version 6
 	Operation_OPERATION_WORKSPACE_RESTORE Operation = 630 // bring back the data and the apps of a saved checkpoint; needs no project file; since node version 6
 	Operation_OPERATION_REVERT            Operation = 700 // undo an atomic update whose job has ended before its commit; made by the cluster; since node version 6
+	Operation_OPERATION_OUTDATED          Operation = 750 // ask registries about the images that serve in a workspace; since node version 6
+	Operation_OPERATION_UPDATE            Operation = 751 // deploy the newest builds of their tags from recipes, atomically; since node version 6
 	Operation_OPERATION_DATA_ROLLBACK     Operation = 720 // return the releases and the data of a workspace to a kept checkpoint; since node version 6
 )
 
@@ -92,6 +94,8 @@ var (
 		610: "OPERATION_WORKSPACE_BACKUP",
 		630: "OPERATION_WORKSPACE_RESTORE",
 		700: "OPERATION_REVERT",
+		750: "OPERATION_OUTDATED",
+		751: "OPERATION_UPDATE",
 		720: "OPERATION_DATA_ROLLBACK",
 	}
 	Operation_value = map[string]int32{
@@ -123,6 +127,8 @@ var (
 		"OPERATION_WORKSPACE_BACKUP":  610,
 		"OPERATION_WORKSPACE_RESTORE": 630,
 		"OPERATION_REVERT":            700,
+		"OPERATION_OUTDATED":          750,
+		"OPERATION_UPDATE":            751,
 		"OPERATION_DATA_ROLLBACK":     720,
 	}
 )
@@ -2598,7 +2604,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x98\x06\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xc8\x06\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2628,7 +2634,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x18OPERATION_WORKSPACE_PART\x10\xae\x03\x12\x1f\n" +
 	"\x1aOPERATION_WORKSPACE_BACKUP\x10\xe2\x04\x12 \n" +
 	"\x1bOPERATION_WORKSPACE_RESTORE\x10\xf6\x04\x12\x15\n" +
-	"\x10OPERATION_REVERT\x10\xbc\x05\x12\x1c\n" +
+	"\x10OPERATION_REVERT\x10\xbc\x05\x12\x17\n" +
+	"\x12OPERATION_OUTDATED\x10\xee\x05\x12\x15\n" +
+	"\x10OPERATION_UPDATE\x10\xef\x05\x12\x1c\n" +
 	"\x17OPERATION_DATA_ROLLBACK\x10\xd0\x05*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +

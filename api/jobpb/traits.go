@@ -37,6 +37,8 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_MACHINE:     0,
 
 	Operation_OPERATION_DATA_ROLLBACK: changesVersion | keepsCheckpoint,
+	Operation_OPERATION_UPDATE:        changesVersion | keepsCheckpoint,
+	Operation_OPERATION_OUTDATED:      leavesInstances | sharesWorkspace,
 
 	Operation_OPERATION_DATABASE_RESTORE: aboutDatabase,
 	Operation_OPERATION_DATABASE_DESTROY: aboutDatabase,

@@ -21,6 +21,7 @@ import (
 	configpb "waypoint/api/configpb"
 	deploymentpb "waypoint/api/deploymentpb"
 	gitpb "waypoint/api/gitpb"
+	outdatedpb "waypoint/api/outdatedpb"
 	_ "waypoint/api/policypb"
 	previewpb "waypoint/api/previewpb"
 	volumepb "waypoint/api/volumepb"
@@ -102,15 +103,16 @@ type Project struct {
 	Volumes          []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                             // sorted by workspace and name
 	Backups          []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                            // of the volumes, only in the state
 	// left_out_volumes say "backup = false". They have only a workspace and a name. Only in the state; since node version 6.
-	LeftOutVolumes      []*deploymentpb.Volume `protobuf:"bytes,610,rep,name=left_out_volumes,json=leftOutVolumes,proto3" json:"left_out_volumes,omitempty"`
-	Allowances          *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                              // unset: the project is older than node version 5, and no admin has changed them
-	SourceConfined      bool                   `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`               // a limited token has set source, so the jobs for its pushes are confined; since node version 6
-	Files               *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                                        // never together with source; since node version 5
-	Previews            *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                                  // unset: they are off; since node version 5
-	PullRequests        *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`                      // only in the state; since node version 5
-	AbandonedWorkspaces []*AbandonedWorkspace  `protobuf:"bytes,630,rep,name=abandoned_workspaces,json=abandonedWorkspaces,proto3" json:"abandoned_workspaces,omitempty"` // oldest first; only in the state; since node version 6
-	Restores            []*Restore             `protobuf:"bytes,631,rep,name=restores,proto3" json:"restores,omitempty"`                                                  // only in the state; since node version 6
-	RestoreTests        []*RestoreTest         `protobuf:"bytes,650,rep,name=restore_tests,json=restoreTests,proto3" json:"restore_tests,omitempty"`                      // only in the state; since node version 6
+	LeftOutVolumes      []*deploymentpb.Volume  `protobuf:"bytes,610,rep,name=left_out_volumes,json=leftOutVolumes,proto3" json:"left_out_volumes,omitempty"`
+	Allowances          *Allowances             `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                              // unset: the project is older than node version 5, and no admin has changed them
+	SourceConfined      bool                    `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`               // a limited token has set source, so the jobs for its pushes are confined; since node version 6
+	Files               *StoredFiles            `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                                        // never together with source; since node version 5
+	Previews            *previewpb.Settings     `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                                  // unset: they are off; since node version 5
+	PullRequests        *previewpb.Comparison   `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`                      // only in the state; since node version 5
+	AbandonedWorkspaces []*AbandonedWorkspace   `protobuf:"bytes,630,rep,name=abandoned_workspaces,json=abandonedWorkspaces,proto3" json:"abandoned_workspaces,omitempty"` // oldest first; only in the state; since node version 6
+	Restores            []*Restore              `protobuf:"bytes,631,rep,name=restores,proto3" json:"restores,omitempty"`                                                  // only in the state; since node version 6
+	RestoreTests        []*RestoreTest          `protobuf:"bytes,650,rep,name=restore_tests,json=restoreTests,proto3" json:"restore_tests,omitempty"`                      // only in the state; since node version 6
+	ImageRecords        []*outdatedpb.Workspace `protobuf:"bytes,750,rep,name=image_records,json=imageRecords,proto3" json:"image_records,omitempty"`                      // only in the state; since node version 6
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -274,6 +276,13 @@ func (x *Project) GetRestores() []*Restore {
 func (x *Project) GetRestoreTests() []*RestoreTest {
 	if x != nil {
 		return x.RestoreTests
+	}
+	return nil
+}
+
+func (x *Project) GetImageRecords() []*outdatedpb.Workspace {
+	if x != nil {
+		return x.ImageRecords
 	}
 	return nil
 }
@@ -2736,7 +2745,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\b\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf4\b\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2760,7 +2769,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\x12X\n" +
 	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\x126\n" +
 	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\x12C\n" +
-	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\"\xed\x03\n" +
+	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\x12B\n" +
+	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\"\xed\x03\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -3074,10 +3084,11 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*volumepb.Backups)(nil),        // 45: waypoint.volume.Backups
 	(*previewpb.Settings)(nil),      // 46: waypoint.preview.Settings
 	(*previewpb.Comparison)(nil),    // 47: waypoint.preview.Comparison
-	(*backuppb.Failure)(nil),        // 48: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 49: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 50: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 51: waypoint.deployment.Deployment
+	(*outdatedpb.Workspace)(nil),    // 48: waypoint.outdated.Workspace
+	(*backuppb.Failure)(nil),        // 49: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 50: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 51: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 52: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
 	42, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
@@ -3096,73 +3107,74 @@ var file_api_projectpb_project_proto_depIdxs = []int32{
 	4,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
 	2,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
 	3,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
-	0,  // 16: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	42, // 17: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	48, // 18: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	42, // 19: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	39, // 20: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	42, // 21: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	42, // 22: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	49, // 23: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	42, // 24: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	42, // 25: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	50, // 26: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	11, // 27: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	11, // 28: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	12, // 29: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	44, // 30: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	14, // 31: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	42, // 32: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	42, // 33: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	17, // 34: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	42, // 35: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	42, // 36: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	40, // 37: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	41, // 38: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	43, // 39: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	6,  // 40: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 41: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	10, // 42: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 43: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	10, // 44: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	6,  // 45: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 46: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 47: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	10, // 48: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 49: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	51, // 50: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	16, // 51: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	13, // 52: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	15, // 53: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	18, // 54: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	20, // 55: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	20, // 56: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	23, // 57: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	25, // 58: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	29, // 59: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	27, // 60: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	31, // 61: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	33, // 62: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	33, // 63: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	35, // 64: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	37, // 65: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	19, // 66: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	21, // 67: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	22, // 68: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	24, // 69: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	26, // 70: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	30, // 71: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	28, // 72: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	32, // 73: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	34, // 74: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	34, // 75: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	36, // 76: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	38, // 77: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	66, // [66:78] is the sub-list for method output_type
-	54, // [54:66] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	48, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
+	0,  // 17: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	42, // 18: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	49, // 19: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	42, // 20: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	39, // 21: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	42, // 22: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	42, // 23: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	50, // 24: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	42, // 25: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	42, // 26: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	51, // 27: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	11, // 28: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	11, // 29: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	12, // 30: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	44, // 31: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	14, // 32: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	42, // 33: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	42, // 34: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	17, // 35: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	42, // 36: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	42, // 37: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	40, // 38: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	41, // 39: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	43, // 40: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	6,  // 41: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 42: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	10, // 43: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 44: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	10, // 45: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	6,  // 46: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 47: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 48: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	10, // 49: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 50: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	52, // 51: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	16, // 52: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	13, // 53: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	15, // 54: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	18, // 55: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	20, // 56: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	20, // 57: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	23, // 58: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	25, // 59: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	29, // 60: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	27, // 61: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	31, // 62: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	33, // 63: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	33, // 64: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	35, // 65: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	37, // 66: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	19, // 67: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	21, // 68: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	22, // 69: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	24, // 70: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	26, // 71: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	30, // 72: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	28, // 73: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	32, // 74: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	34, // 75: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	34, // 76: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	36, // 77: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	38, // 78: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	67, // [67:79] is the sub-list for method output_type
+	55, // [55:67] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }

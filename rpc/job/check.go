@@ -93,6 +93,9 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.PlacesVolumes() {
 		return errs.New(errs.Invalid, `only the cluster makes jobs that place volumes: use "waypoint volume move"`)
 	}
+	if spec.AboutImages() && spec.GetApp() != "" {
+		return errs.New(errs.Invalid, "a job %q is about a whole workspace: leave out the app", spec.Verb())
+	}
 	if op == jobpb.Operation_OPERATION_SWARM {
 		return nil
 	}

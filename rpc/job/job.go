@@ -105,7 +105,7 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			`backups of workspaces need release 0.4 on all servers: see "waypoint operator upgrade check"`)
 	}
-	if spec.GetAtomic() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+	if (spec.GetAtomic() || spec.AboutImages()) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
 		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
 	}
 	// Older servers do not let a runner end its job for a question.

@@ -78,7 +78,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
 	hasBackups := len(project.GetBackups())+len(project.GetLeftOutVolumes()) > 0
 	hasRestores := len(project.GetRestores())+len(project.GetRestoreTests()) > 0
-	if !hasValues && !hasOrigin && !hasBackups && !hasRestores {
+	if !hasValues && !hasOrigin && !hasBackups && !hasRestores && len(project.GetImageRecords()) == 0 {
 		return project
 	}
 	project = proto.CloneOf(project)
@@ -88,6 +88,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	project.AbandonedWorkspaces = nil
 	project.Restores = nil
 	project.RestoreTests = nil
+	project.ImageRecords = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}

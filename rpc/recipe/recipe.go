@@ -1,4 +1,4 @@
-// Package recipe seals the recipes of deployments, and opens them for the jobs that save or restore checkpoints. It
+// Package recipe seals the recipes of deployments, and opens them for the jobs that save, check or deploy them. It
 // must not know what is in a recipe.
 package recipe
 
@@ -146,6 +146,9 @@ func (s *Service) Open(ctx context.Context, req *recipepb.OpenRequest) (*recipep
 	c := restoredBy(tx, job)
 	if job.GetSpec().BacksUpWorkspace() {
 		c = tx.CheckpointOf(job)
+	}
+	if spec := job.GetSpec(); spec.AboutImages() {
+		c = tx.DraftCheckpoint(spec.GetProject(), spec.GetWorkspace())
 	}
 	hasRecipe := func(app *checkpointpb.App) bool { return app.GetDeploymentId() == req.GetId() }
 	if !slices.ContainsFunc(c.GetApps(), hasRecipe) {

@@ -68,6 +68,10 @@ var admitted = map[string]string{
 	"waypoint.recipe.RecipeService/List": "job",
 	"waypoint.recipe.RecipeService/Open": "job",
 
+	"waypoint.outdated.OutdatedService/List":      "user job",
+	"waypoint.outdated.OutdatedService/Report":    "job",
+	"waypoint.outdated.OutdatedService/Configure": "user",
+
 	"waypoint.config.Config/Set":       "user job",
 	"waypoint.config.Config/Get":       "user job",
 	"waypoint.config.Config/ListNames": "user job",

@@ -95,6 +95,9 @@ var confinements = []struct {
 	{"RecipeService/Put", refuses, `$FENCE recipe:{id:"$DEPLOYMENT" image:"shop"} content:"x"`},
 	{"RecipeService/List", otherJobs, `checkpoint_id:"other"`},
 	{"RecipeService/Open", otherJobs, ``},
+	{"OutdatedService/List", exempt, byView},
+	{"OutdatedService/Report", otherJobs, `$FENCE`},
+	{"OutdatedService/Configure", refuses, `project:"shop" daily_off:true`},
 	{"InstanceService/Scale", refuses, `$FENCE deployment_id:"$DEPLOYMENT" instances:2`},
 	{"InstanceService/Restart", refuses, `deployment_id:"$DEPLOYMENT"`},
 

@@ -27,6 +27,7 @@ import (
 	_ "waypoint/api/logspb"
 	_ "waypoint/api/nodepb"
 	_ "waypoint/api/notifypb"
+	_ "waypoint/api/outdatedpb"
 	"waypoint/api/policypb"
 	_ "waypoint/api/portpb"
 	_ "waypoint/api/previewpb"

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	jobPrefix = notifypb.TypeDeployment + "/job/"
+	jobPrefix    = notifypb.TypeDeployment + "/job/"
+	weeklyPrefix = notifypb.TypeDeployment + "/weekly/"
 	// jobsBack is how long after its end a job is still reported.
 	jobsBack = day
 	// keepFailed is how long after a failure the next success is still reported.
@@ -31,9 +32,13 @@ func (s *scan) checkDeployments() {
 		}
 	}
 	from = later(from, s.now.Add(-jobsBack))
-	ended := state.JobFilter{States: []jobpb.State{jobpb.State_STATE_FAILED, jobpb.State_STATE_SUCCEEDED}}
+	ended := state.JobFilter{States: []jobpb.State{
+		jobpb.State_STATE_FAILED, jobpb.State_STATE_SUCCEEDED, jobpb.State_STATE_CANCELED,
+	}}
 	jobs := slices.DeleteFunc(s.tx.Jobs(ended), func(j *jobpb.Job) bool {
-		return !j.GetSpec().ChangesVersion() || j.GetSpec().GetRehearsal() || j.GetEndedAt().AsTime().Before(from)
+		// The cluster cancels a weekly update that no runner has taken in its window.
+		isCalledOff := j.GetState() == jobpb.State_STATE_CANCELED && !j.IsWeeklyUpdate()
+		return !j.GetSpec().ChangesVersion() || isCalledOff || j.IsEmptyUpdate() || j.GetSpec().GetRehearsal() || j.GetEndedAt().AsTime().Before(from)
 	})
 	slices.SortFunc(jobs, func(a, b *jobpb.Job) int { return a.GetEndedAt().AsTime().Compare(b.GetEndedAt().AsTime()) })
 	failing := map[string]*apppb.Ref{}
@@ -43,10 +48,11 @@ func (s *scan) checkDeployments() {
 		}
 	}
 	for _, job := range jobs {
-		if job.GetState() == jobpb.State_STATE_FAILED {
+		if job.GetState() != jobpb.State_STATE_SUCCEEDED {
 			s.jobFailed(job, failing)
 		} else {
 			s.jobSucceeded(job, failing)
+			s.reportWeeklyUpdate(job)
 		}
 	}
 	for key, ref := range failing {
@@ -91,4 +97,29 @@ func (s *scan) jobSucceeded(job *jobpb.Job, failing map[string]*apppb.Ref) {
 			delete(failing, key)
 		}
 	}
+}
+
+// reportWeeklyUpdate says what a successful job has changed, if it is a weekly update. The event needs no action, so it
+// is resolved from the start.
+func (s *scan) reportWeeklyUpdate(job *jobpb.Job) {
+	ref := &apppb.Ref{Project: job.GetSpec().GetProject(), Workspace: job.GetSpec().GetWorkspace()}
+	key := weeklyPrefix + ref.GetProject() + "/" + ref.GetWorkspace()
+	if !job.IsWeeklyUpdate() || !problems.Exists(s.tx, ref) || !s.isNew(job, key) {
+		return
+	}
+	var apps []string
+	for _, stage := range job.GetStages() {
+		if stage.GetName() == "pull" {
+			apps = append(apps, stage.GetApp()+" runs "+stage.GetMessage()+".")
+		}
+	}
+	s.put(&notifypb.Event{
+		Key:      key,
+		App:      ref,
+		Resolved: true,
+		Title:    "Weekly update of " + problems.AppName(ref) + " succeeded",
+		Impact:   strings.Join(apps, " "),
+		Next:     "waypoint job watch " + job.GetId(),
+		At:       job.GetEndedAt(),
+	}, 0)
 }

@@ -37,6 +37,9 @@ func (s *scan) checkJobs() {
 		if spec.BesideApps() || spec.SavesCheckpoint() {
 			continue // The status of the job's volume or workspace says whether its result matters.
 		}
+		if spec.ChecksImages() || job.IsEmptyUpdate() {
+			continue // The list of images has its result.
+		}
 		if spec.TestsRestore() {
 			continue // The status of the backups has its result.
 		}

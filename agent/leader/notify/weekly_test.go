@@ -1,0 +1,31 @@
+package notify
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/jobpb"
+	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
+)
+
+func TestWeeklyUpdatesAreToldUnlessNothingWasNew(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.serve("web")
+		w.addTarget("good")
+		w.hears(soon)
+		ends := func(result jobpb.State, stages ...*jobpb.Stage) {
+			spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UPDATE, Project: "shop", Workspace: "default"}
+			now := timestamppb.Now()
+			rpctest.Put(w.Fixture, &jobpb.Job{Id: ids.New(), Spec: spec, State: result, Stages: stages, CreatedAt: now, EndedAt: now})
+		}
+		ends(jobpb.State_STATE_SUCCEEDED, &jobpb.Stage{Name: "pull", App: "web", Message: "web:1"}, &jobpb.Stage{Name: "deploy", App: "web"})
+		w.says(w.hears(soon, "Weekly update of shop succeeded")[0], "web runs web:1")
+		w.elect()
+		ends(jobpb.State_STATE_CANCELED)
+		w.hears(soon, "Deployment of shop failed")
+		ends(jobpb.State_STATE_SUCCEEDED)
+		w.hears(keepResolved + soon)
+	})
+}
