@@ -83,6 +83,8 @@ func appCommands() cli.Table {
 		{Name: "release", Heading: headingDeploy, New: releaseCommand},
 		{Name: "release list", New: releaseListCommand},
 		{Name: "rollback", Heading: headingDeploy, New: rollbackCommand},
+		{Name: "outdated", Heading: headingDeploy, New: outdatedCommand},
+		{Name: "update", Heading: headingDeploy, New: updateCommand},
 		{Name: "run", Heading: headingDeploy, New: runCommand},
 		{Name: "destroy", Heading: headingDeploy, New: destroyCommand},
 		group(headingDeploy, "preview", "Manage the previews of pull requests", "waypoint preview list"),

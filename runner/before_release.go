@@ -11,9 +11,9 @@ import (
 )
 
 // beforeRelease runs the app's before_release command once in an instance of a deployment
-// that was never released. It does not run for a recipe, whose data has been through it.
+// that was never released. It does not run for a restore, whose data has been through it.
 func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deployment) error {
-	if len(s.app.BeforeRelease) == 0 || s.replay != nil {
+	if len(s.app.BeforeRelease) == 0 || s.replay.restores() {
 		return nil
 	}
 	h, err := s.history(ctx, d.GetApp())

@@ -94,6 +94,10 @@ func (o *operation) run(ctx context.Context) error {
 		return partStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
 		return saveStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_OUTDATED:
+		return newImageCheck(o).run(ctx)
+	case jobpb.Operation_OPERATION_UPDATE:
+		return updateImages(ctx, o)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_FORK:

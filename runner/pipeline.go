@@ -175,7 +175,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 // startApps runs the stages of apps that are deployed, each when its dependencies allow.
 func (p *pipeline) startApps(ctx context.Context, apps []*projectfile.App) error {
 	group := newStartGroup(apps)
-	group.goesOn = p.replay != nil
+	group.goesOn = p.replay.restores()
 	label := p.labeler(apps)
 	deploy := func(m *member) error {
 		return label(m.app, func(own appPipeline) error {

@@ -83,7 +83,7 @@ func openRecipe(ctx context.Context, o *operation, row *recipepb.Recipe) (recipe
 }
 
 // openRecipes returns the recipes of the checkpoint that the job restores, by app. With an error, it returns those that
-// it could read.
+// it could read. Without a checkpoint, it returns the recipes that serve.
 func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]recipe.Opened, error) {
 	rows, err := listRecipes(ctx, o, c)
 	if err != nil {

@@ -25,20 +25,8 @@ func deployRecipe(ctx context.Context, p appPipeline) error {
 	if r.GetScaled() && r.GetInstances() == 0 {
 		return p.skip("deploy", `it was scaled to 0 instances; "waypoint up" deploys it`)
 	}
-	if p.pluginApp().Forbids(allowance.RunnerUser) {
-		ctx = plugin.WithoutLogins(ctx, p.project.Name)
-	}
-	var artifact *deploymentpb.Artifact
-	err := p.stage("recipe", p.app.Name, func() (_ string, err error) {
-		if err := checkRestored(p, r); err != nil {
-			return "", err
-		}
-		artifact, err = recordImage(ctx, p, r)
-		if err != nil {
-			return "", err
-		}
-		return r.GetSourceImage(), relaxPlacement(ctx, p, artifact)
-	})
+	ctx = recipeContext(ctx, p.operation, r)
+	artifact, err := recipeArtifact(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -49,6 +37,35 @@ func deployRecipe(ctx context.Context, p appPipeline) error {
 	return p.stage("scale", p.app.Name, func() (string, error) {
 		return scaleStage{p.operation}.resize(ctx, d, r.GetInstances())
 	})
+}
+
+// recipeContext keeps the runner's logins from an image that a limited token has named.
+func recipeContext(ctx context.Context, o *operation, r recipe.Opened) context.Context {
+	forbidden := allowance.Forbidden(o.attempt.registration.GetAllowances())
+	if r.GetConfined() && slices.Contains(forbidden, allowance.RunnerUser) {
+		return plugin.WithoutLogins(ctx, o.spec.GetProject())
+	}
+	return ctx
+}
+
+// recipeArtifact runs the stage that takes the place of a build, unless it has run ahead.
+func recipeArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact, error) {
+	artifact, ranAhead := p.built[p.app.Name]
+	if ranAhead {
+		return artifact, nil
+	}
+	r := p.replay.recipes[p.app.Name]
+	err := p.stage("recipe", p.app.Name, func() (_ string, err error) {
+		if err := checkRestored(p, r); err != nil {
+			return "", err
+		}
+		artifact, err = recordImage(ctx, p, r)
+		if err == nil && p.replay.restores() {
+			err = relaxPlacement(ctx, p, artifact)
+		}
+		return r.GetSourceImage(), err
+	})
+	return artifact, err
 }
 
 // checkRestored refuses to start an app without its data. The caller of deployRecipes decides about the volumes that

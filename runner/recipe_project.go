@@ -30,6 +30,10 @@ type replay struct {
 	unplaced   sync.Map                 // has the names of the apps that go without their placement
 }
 
+// restores reports whether the apps get data that has been through their migrations. An update deploys the recipes that
+// serve instead, so its checkpoint is only a list of databases, without an ID. The replay may be nil.
+func (r *replay) restores() bool { return r != nil && r.checkpoint.GetId() != "" }
+
 // isConfined reports whether a limited token has written the recipe of an app. The replay may be nil.
 func (r *replay) isConfined(app string) bool { return r != nil && r.recipes[app].GetConfined() }
 
@@ -40,6 +44,19 @@ func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint
 	if len(recipes) == 0 {
 		return unreadable
 	}
+	r := &replay{checkpoint: c, recipes: recipes, images: images}
+	return r.withPipeline(ctx, o, func(p *pipeline) error {
+		apps := slices.DeleteFunc(slices.Clone(p.project.Apps), func(app *projectfile.App) bool {
+			isApp := func(wanted *checkpointpb.App) bool { return wanted.GetName() == app.Name }
+			return app.Task || !slices.ContainsFunc(c.GetApps(), isApp)
+		})
+		defer p.warnOfPorts(ctx, p.appRef(""))
+		return errors.Join(p.startApps(ctx, apps), unreadable)
+	})
+}
+
+// withPipeline calls fn with a pipeline that has an app for each recipe.
+func (r *replay) withPipeline(ctx context.Context, o *operation, fn func(*pipeline) error) error {
 	dir, err := statedir.NewTemp("recipes")
 	if err != nil {
 		return errs.New(errs.Internal, "create a directory for the job: %w", err)
@@ -49,20 +66,15 @@ func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint
 	p := &pipeline{
 		operation: &own,
 		folder:    &projectFolder{path: dir.Path, temp: dir},
-		project:   recipe.Project(slices.Collect(maps.Values(recipes)), o.spec.GetWorkspace(), dir.Path),
-		replay:    &replay{checkpoint: c, recipes: recipes, images: images},
+		project:   recipe.Project(slices.Collect(maps.Values(r.recipes)), o.spec.GetWorkspace(), dir.Path),
+		replay:    r,
 	}
 	for _, step := range []func(context.Context, *pipeline) error{findVolumes, adaptRecipes, findDatabases} {
 		if err := step(ctx, p); err != nil {
 			return err
 		}
 	}
-	apps := slices.DeleteFunc(slices.Clone(p.project.Apps), func(app *projectfile.App) bool {
-		isApp := func(wanted *checkpointpb.App) bool { return wanted.GetName() == app.Name }
-		return app.Task || !slices.ContainsFunc(c.GetApps(), isApp)
-	})
-	defer p.warnOfPorts(ctx, p.appRef(""))
-	return errors.Join(p.startApps(ctx, apps), unreadable)
+	return fn(p)
 }
 
 // findVolumes notes the volumes of the workspace, which the job has restored since its assignment.

@@ -12,7 +12,6 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
@@ -212,10 +211,7 @@ func keptArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact, e
 // pullBuild pulls another build of a recipe's tag, and refuses another major version of a database. The next
 // deployment that the attempt makes from this recipe runs that build.
 func pullBuild(ctx context.Context, o *operation, r recipe.Opened, digest string) error {
-	forbidden := allowance.Forbidden(o.attempt.registration.GetAllowances())
-	if r.GetConfined() && slices.Contains(forbidden, allowance.RunnerUser) {
-		ctx = plugin.WithoutLogins(ctx, o.spec.GetProject())
-	}
+	ctx = recipeContext(ctx, o, r)
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err

@@ -101,6 +101,7 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	oldSecrets := proto.CloneOf(t.secrets)
 	// These fields are not in the block: earlier jobs have set them.
 	spec.Image = old.GetImage()
+	spec.BaseDigest = old.GetBaseDigest()
 	spec.Format = old.GetFormat()
 	spec.Origin = old.GetOrigin()
 	spec.WantedMembers = new(uint32(block.Members))
@@ -189,6 +190,7 @@ func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 		}
 		spec.Image = image
 		spec.Format = format
+		spec.BaseDigest = containers.BaseDigest(ctx, spec.GetBaseImage())
 	}
 	spec.Image, err = t.shared(ctx, spec.GetImage())
 	if err != nil || build {

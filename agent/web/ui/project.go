@@ -24,7 +24,8 @@ type projectPage struct {
 	Workspaces []*workspaceParts
 	Previews   *previewpb.ListResponse // may be nil
 	Attention  *attention
-	Confined   string // see allowance.DescribeConfined
+	Images     *imageList // nil if no image follows a tag
+	Confined   string     // see allowance.DescribeConfined
 }
 
 // workspaceParts is what a project has in a workspace.
@@ -70,6 +71,9 @@ func loadProject(v *view) (any, error) {
 		if w.Ref.GetWorkspace() == ref.Workspace && len(parts.Columns) > 0 {
 			page.Diagram = parts
 		}
+	}
+	if page.Images, err = loadImages(v, ref); err != nil {
+		return nil, err
 	}
 	page.Attention, err = loadAttention(v, ref)
 	return page, err

@@ -103,6 +103,26 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 	return name, format, err
 }
 
+// BaseDigest returns the registry's digest of a base image that Build has just used, or "" if that is not known.
+func BaseDigest(ctx context.Context, base string) string {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return ""
+	}
+	defer e.Close()
+	found, err := e.Images.Inspect(ctx, base)
+	if errs.Is(err, errs.NotFound) {
+		// BuildKit does not add the images that it pulls to the engine.
+		lookup := &registry.Lookup{Engine: engine.Images{}}
+		digest, _ := lookup.Digest(ctx, registry.Query{Image: base})
+		return digest
+	}
+	if err != nil {
+		return ""
+	}
+	return found.DigestIn(base)
+}
+
 // discard removes an image that has failed a check. No record names the image, so nothing else would remove it.
 func discard(ctx context.Context, e *engine.Engine, name string) {
 	_, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{})

@@ -1,0 +1,124 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/jobpb"
+	"waypoint/api/outdatedpb"
+	"waypoint/client/prepare"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/internal/amount"
+	"waypoint/internal/cron"
+)
+
+// defaultMinAge leaves publishers time to replace a broken build.
+const defaultMinAge = 3 * 24 * time.Hour
+
+func updateCommand() *cli.Command {
+	f := cli.NewFlags()
+	var weekly string
+	var minAge time.Duration
+	var allowMajor []string
+	var retain uint
+	f.String(&weekly, "weekly", "", complete.PredictSet("off"),
+		"update nothing now, but every week at this `time`, such as \"sun 03:00 Europe/Berlin\"; \"off\" ends that")
+	f.Duration(&minAge, "min-age", defaultMinAge, "with -weekly: take only builds that have been known for this `duration`")
+	allowMajorFlag(f, &allowMajor)
+	retainFlag(f, &retain)
+	opts := newDatabaseJobFlags(f).withRehearseFlag(f)
+	return &cli.Command{
+		Synopsis: "Deploy the newest builds of the images' tags",
+		Help: `It deploys the apps whose tags have moved, with the settings that they have now, and runs their migrations.
+It needs no project file, and edits none. The update is atomic: visitors wait meanwhile, and after a failure all versions
+and data are as before. If no tag has moved, nothing stops.
+
+A weekly update skips a build that has failed or was rolled back. Its result goes to the notification targets.`,
+		Examples: `waypoint update -rehearse
+			waypoint update -project=shop
+			waypoint update -weekly="sun 03:00" -min-age=7d`,
+		Flags:   f,
+		Signals: true,
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
+			window, err := parseWindow(f, weekly, minAge)
+			if err != nil {
+				return err
+			}
+			sel, err := opts.scope.Select(env)
+			if err != nil {
+				return err
+			}
+			sel.File = nil // The job does not evaluate the project file.
+			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				if _, err := listImages(ctx, cc, sel.Ref()); err != nil {
+					return err
+				}
+				if window != nil {
+					return setWindow(ctx, env, cc, opts.conn, sel, window)
+				}
+				found, err := inspectWorkspace(ctx, cc, sel.Project, sel.Workspace)
+				if err != nil {
+					return err
+				}
+				bound := opts.onHost(env, found.GetHost())
+				spec, err := bound.spec(env, jobpb.Operation_OPERATION_UPDATE, sel)
+				if err != nil {
+					return err
+				}
+				spec.AllowMajor = allowMajor
+				spec.PruneRetain = uint32(retain)
+				if bound.rehearses {
+					return bound.rehearse(ctx, env, cc, sel, spec)
+				}
+				return bound.submit(ctx, env, cc, sel, spec)
+			})
+		},
+	}
+}
+
+// parseWindow returns nil without -weekly, and an empty window for "off".
+func parseWindow(f *cli.Flags, weekly string, minAge time.Duration) (*outdatedpb.Window, error) {
+	switch {
+	case !f.IsSet("weekly") && f.IsSet("min-age"):
+		return nil, cli.Usagef("-min-age needs -weekly")
+	case !f.IsSet("weekly"):
+		return nil, nil
+	case f.IsSet("rehearse") || f.IsSet("allow-major") || f.IsSet("prune-retain"):
+		return nil, cli.Usagef("-rehearse, -allow-major and -prune-retain are for one update, and not for -weekly")
+	case weekly == "off":
+		return &outdatedpb.Window{}, nil
+	}
+	if _, err := cron.ParseWeekly(weekly); err != nil {
+		return nil, cli.Usagef("-weekly: %v", err)
+	}
+	withZone := append(strings.Fields(weekly), "UTC")[:3]
+	return &outdatedpb.Window{Start: strings.Join(withZone, " "), MinAge: durationpb.New(minAge)}, nil
+}
+
+func setWindow(
+	ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, sel *cli.Selection, window *outdatedpb.Window,
+) error {
+	request := &outdatedpb.ConfigureRequest{Project: sel.Project, Workspace: sel.Workspace, Window: window}
+	reply, err := outdatedpb.NewOutdatedServiceClient(cc).Configure(ctx, request)
+	if err != nil {
+		return fmt.Errorf("set the weekly update: %w", err)
+	}
+	name := inWorkspace(sel.Project, sel.Workspace)
+	if window.GetStart() == "" {
+		return conn.Show(env, reply, output.Linef("The weekly update of %s is off.", name))
+	}
+	if hosts, err := prepare.AgentHosts(ctx, cc); err == nil && len(hosts) == 0 {
+		fmt.Fprintln(env.Stderr, `Warning: a weekly update needs a permanent runner: start "waypoint runner agent".`)
+	}
+	return conn.Show(env, reply, output.Linef("The cluster updates %s %s.", name, describeWindow(window)))
+}
+
+func describeWindow(window *outdatedpb.Window) string {
+	return fmt.Sprintf("every %s to builds that are at least %s old", window.GetStart(), amount.Span(window.GetMinAge().AsDuration()))
+}

@@ -1,0 +1,190 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/outdatedpb"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
+)
+
+// updateImages deploys the apps whose tags have moved, from their recipes. If there are none, it holds nobody.
+func updateImages(ctx context.Context, o *operation) error {
+	job := o.attempt.job
+	waited := job.GetAssignedAt().AsTime().Sub(job.GetCreatedAt().AsTime())
+	if job.IsWeeklyUpdate() && waited > outdatedpb.WindowLength {
+		return errs.New(errs.Conflict, `the weekly window has passed: wait for the next one, or run "waypoint update"`)
+	}
+	u := &imageUpdate{imageCheck: newImageCheck(o)}
+	if err := u.run(ctx); err != nil {
+		return err
+	}
+	if err := u.choose(ctx); err != nil {
+		return err
+	}
+	if len(u.moves) == 0 {
+		o.printf("There is nothing to update.\n")
+		return nil
+	}
+	if !o.spec.GetRehearsal() {
+		if err := checkRevertible(ctx, o); err != nil {
+			return err
+		}
+	}
+	if err := u.pull(ctx); err != nil {
+		return err
+	}
+	present := &checkpointpb.Checkpoint{Workspace: o.spec.GetWorkspace()}
+	for _, image := range u.workspace.GetImages() {
+		if image.GetDatabase() {
+			present.Databases = append(present.Databases, &checkpointpb.Database{Name: image.GetName()})
+		}
+	}
+	r := &replay{checkpoint: present, recipes: u.recipes}
+	return r.withPipeline(ctx, o, func(p *pipeline) error { return u.deploy(ctx, p) })
+}
+
+// imageUpdate goes on from the findings of a check.
+type imageUpdate struct {
+	*imageCheck
+	moves []*outdatedpb.Finding // of the apps that get their newest builds
+}
+
+// choose sets the moves. It fails if it cannot tell about an app, because apps may have to move together.
+func (u *imageUpdate) choose(ctx context.Context) error {
+	for _, image := range u.workspace.GetImages() {
+		found := image.GetFinding()
+		switch {
+		case image.GetDatabase() || !image.FollowsTag():
+			if why := strings.TrimSpace(found.GetError() + " " + image.GetNote()); why != "" {
+				u.printf("%s stays as it is. %s\n", image.GetName(), why)
+			}
+		case image.GetState() == outdatedpb.State_STATE_UNKNOWN:
+			return errs.New(errs.Conflict, "nothing was changed, because the newest build of %s is unknown: %s",
+				image.GetName(), found.GetError())
+		case image.GetState() == outdatedpb.State_STATE_OUTDATED:
+			if why := u.whyWait(ctx, image); why != "" {
+				u.printf("%s stays as it is. %s\n", image.GetName(), why)
+				continue
+			}
+			u.moves = append(u.moves, found)
+		}
+	}
+	return nil
+}
+
+// whyWait says why a weekly update leaves out the newest build of an app, or returns "".
+func (u *imageUpdate) whyWait(ctx context.Context, image *outdatedpb.Image) string {
+	if !u.attempt.job.IsWeeklyUpdate() {
+		return ""
+	}
+	window := u.workspace.GetWindow()
+	minAge := window.GetMinAge().AsDuration()
+	age := u.workspace.GetCheckedAt().AsTime().Sub(image.GetFirstSeenAt().AsTime())
+	switch {
+	case window == nil:
+		return "The weekly update has been turned off."
+	case age < minAge:
+		return fmt.Sprintf("Its newest build is known for %s, and must be for %s.", amount.Span(age), amount.Span(minAge))
+	case image.WasTried() || u.repeatsBuild(ctx, image):
+		return `Its newest build has failed or was rolled back: "waypoint update" tries it again.`
+	}
+	return ""
+}
+
+// repeatsBuild reports whether the newest digest is a new index with a build that was tried after the serving one.
+func (u *imageUpdate) repeatsBuild(ctx context.Context, image *outdatedpb.Image) bool {
+	ctx, query := u.query(ctx, image)
+	later := image.GetTried()[slices.Index(image.GetTried(), image.GetDigest())+1:]
+	return slices.ContainsFunc(later, func(tried string) bool {
+		return u.lookup.SameBuild(ctx, query, tried, image.GetFinding().GetNewestDigest())
+	})
+}
+
+// pull gets the new builds while the apps still serve.
+func (u *imageUpdate) pull(ctx context.Context) error {
+	for _, move := range u.moves {
+		err := u.stage("pull", move.GetName(), func() (string, error) {
+			build := fmt.Sprintf("%s (%.19s)", move.GetTag(), move.GetNewestDigest())
+			return build, pullBuild(ctx, u.operation, u.recipes[move.GetName()], move.GetNewestDigest())
+		})
+		if errs.Is(err, errs.Conflict) {
+			// Another major version of a database must not keep back the other apps every week.
+			return errors.Join(err, u.noteTried(ctx, move))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *imageUpdate) noteTried(ctx context.Context, moves ...*outdatedpb.Finding) error {
+	if _, err := u.api.Report(ctx, &outdatedpb.ReportRequest{Fence: u.fence, Findings: moves, Trying: true}); err != nil {
+		return fmt.Errorf("record the builds that are tried: %w", err)
+	}
+	return nil
+}
+
+// deploy brings the images to the machines, and then changes all apps or none.
+func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
+	apps := u.changedApps(p.project)
+	if u.spec.GetRehearsal() {
+		return p.startApps(ctx, apps)
+	}
+	p.built = map[string]*deploymentpb.Artifact{}
+	prepared := map[string]*preparation{}
+	for _, app := range apps {
+		ctx := recipeContext(ctx, u.operation, u.recipes[app.Name])
+		artifact, err := recipeArtifact(ctx, appPipeline{p, app})
+		if err != nil {
+			return err
+		}
+		p.built[app.Name] = artifact
+		if _, err := prepareApps(ctx, p, []*projectfile.App{app}); err != nil {
+			return err
+		}
+		maps.Copy(prepared, p.prepared)
+	}
+	p.prepared = prepared
+	return atomically(ctx, p.operation, func(ctx context.Context) error {
+		// The builds are noted first, since one of them may take the runner's machine down.
+		if err := u.noteTried(ctx, u.moves...); err != nil {
+			return err
+		}
+		return p.startApps(ctx, apps)
+	})
+}
+
+// changedApps returns the apps that move, the tasks that these depend on, and the apps whose containers have joined the
+// network of one that moves.
+func (u *imageUpdate) changedApps(project *projectfile.Project) []*projectfile.App {
+	moves, isNeeded := map[string]bool{}, map[string]bool{}
+	for _, move := range u.moves {
+		moves[move.GetName()] = true
+		for _, d := range project.App(move.GetName()).Dependencies {
+			isNeeded[d.App] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(project.Apps), func(app *projectfile.App) bool {
+		return !moves[app.Name] && !(app.Task && isNeeded[app.Name]) && !moves[networkOwner(app)]
+	})
+}
+
+// networkOwner returns the value of an app's network_of, or "".
+func networkOwner(app *projectfile.App) string {
+	var body docker.Body
+	if err := app.Deploy.Use.Decode(&body, nil); err != nil || body.Machine == nil {
+		return ""
+	}
+	return body.Machine.NetworkOf
+}
