@@ -19,6 +19,7 @@ import (
 	_ "waypoint/api/loghistorypb"
 	_ "waypoint/api/logspb"
 	_ "waypoint/api/nodepb"
+	_ "waypoint/api/outdatedpb"
 	"waypoint/api/policypb"
 	_ "waypoint/api/projectpb"
 	_ "waypoint/api/recipepb"

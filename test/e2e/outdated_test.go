@@ -66,6 +66,9 @@ func TestAFailedUpdateOfImagesChangesNothing(t *testing.T) {
 	}
 	u.runs("1")
 	u.sees(true, "tried before", "outdated", "-cached")
+	web := newWebUser(t, u.cluster)
+	web.open("/p/follows")
+	web.find(`(?s)id="images".*(Newer build).*tried before.*Checked <span`)
 
 	u.registry.Close()
 	if out := u.sees(false, "unknown", "outdated"); strings.Contains(out, "up to date") {
