@@ -62,6 +62,9 @@ func (tx *Tx) Images(project, workspace string) *outdatedpb.Workspace {
 	for _, db := range serving.GetDatabases() {
 		spec := db.GetRecord().GetSpec()
 		image := &outdatedpb.Image{Name: db.GetName(), Database: true, Tag: spec.GetBaseImage(), Digest: spec.GetBaseDigest()}
+		if db.GetRecord().IsFormer() {
+			image.Note = "Another database has replaced it."
+		}
 		if strings.Contains(image.GetTag(), "@") {
 			image.Note = "Its image is pinned by a digest."
 		}

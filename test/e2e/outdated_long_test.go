@@ -4,11 +4,17 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
 
@@ -32,6 +38,61 @@ func TestUpdateMovesImagesWithoutTheProjectsFiles(t *testing.T) {
 			u.runs("3")
 		})
 	}
+}
+
+// privateProject has a database, and an app from a registry that needs a login.
+const privateProject = `
+project = "private"
+database "db" {
+  use "postgres" { image = %q }
+}
+app "store" {
+  before_release = ["sh", "-c", "[ -n \"$DATABASE_URL\" ]"]
+  build {
+    use "docker-pull" {
+      image    = %q
+      username = "ann"
+      password = "open sesame"
+    }
+  }
+  deploy {
+    use "docker" {}
+  }
+}`
+
+func TestUpdatesKeepTheLoginAndLeaveTheDatabase(t *testing.T) {
+	u := newTagUser(t, "private", "docker-pull")
+	private := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "open sesame" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		u.registry.Config.Handler.ServeHTTP(w, r)
+	}))
+	t.Cleanup(private.Close)
+	base := u.registry.Listener.Addr().String() + "/postgres:1"
+	publishBase := func(image string) {
+		dockerd.Docker(t, "tag", image, base)
+		dockerd.Docker(t, "push", base)
+	}
+	dockerd.NeedImage(t, dockerd.Patroni())
+	publishBase(string(dockerd.Patroni()))
+	t.Cleanup(func() { dockerd.Docker(t, "rmi", "--force", base) })
+	u.publish("1")
+	text := fmt.Sprintf(privateProject, base, private.Listener.Addr().String()+"/store")
+	must.NoError(t, os.WriteFile(filepath.Join(u.cluster.WorkDir, "waypoint.hcl"), []byte(text), 0o644))
+	u.sees(true, "", "up")
+	if out := u.sees(true, "", "outdated"); strings.Count(out, "up to date") != 2 {
+		t.Error("the app and the database must be up to date")
+	}
+	publishBase(u.image)
+	for _, version := range []string{"2", "3"} {
+		u.publish(version)
+		u.sees(true, "docker pull "+base, "update")
+		u.runs(version)
+	}
+	u.sees(true, "", "workspace", "destroy", "default", "-confirm=default")
 }
 
 // inWindow opens a weekly window, and checks the output of its job.
