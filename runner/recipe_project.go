@@ -39,6 +39,7 @@ func (r *replay) isConfined(app string) bool { return r != nil && r.recipes[app]
 
 // deployRecipes deploys and releases the apps of a checkpoint in the job's workspace, which must have their volumes and
 // databases. It runs no builds, tasks or hooks. An app that fails holds up only those that depend on it.
+// Only a rehearsal runs the tasks, because an update of its fork needs their recipes there.
 func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint, images map[string]string) error {
 	recipes, unreadable := openRecipes(ctx, o, c)
 	if len(recipes) == 0 {
@@ -48,7 +49,7 @@ func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint
 	return r.withPipeline(ctx, o, func(p *pipeline) error {
 		apps := slices.DeleteFunc(slices.Clone(p.project.Apps), func(app *projectfile.App) bool {
 			isApp := func(wanted *checkpointpb.App) bool { return wanted.GetName() == app.Name }
-			return app.Task || !slices.ContainsFunc(c.GetApps(), isApp)
+			return (app.Task && !o.spec.GetRehearsal()) || !slices.ContainsFunc(c.GetApps(), isApp)
 		})
 		defer p.warnOfPorts(ctx, p.appRef(""))
 		return errors.Join(p.startApps(ctx, apps), unreadable)

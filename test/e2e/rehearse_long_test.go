@@ -4,7 +4,9 @@ package e2e
 
 import (
 	"bufio"
+	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -40,4 +42,44 @@ func TestRehearsalRemovesItsForkHoweverItEnds(t *testing.T) {
 		}
 		s.isUntouched()
 	}
+}
+
+// rehearsedStack has a migration that damages the files of a storage service in version 2.
+const rehearsedStack = `
+name: stack
+services:
+  files:
+    image: %[1]s
+    command: [httpd, -f, -p, "81", -h, /rows]
+    volumes: ["rows:/rows"]
+  migrate:
+    image: %[2]s
+    command: [sh, -c, 'if [ $$PG_VERSION = 2 ]; then rm /rows/index.html; else echo rows >/rows/index.html; fi']
+    volumes: ["rows:/rows"]
+  store:
+    image: %[2]s
+    command: [sh, -c, 'mkdir /www; wget -P /www http://files:81/index.html; exec httpd -f -p 80 -h /www']
+    ports: ["80:80"]
+    depends_on:
+      files: {condition: service_started}
+      migrate: {condition: service_completed_successfully}
+volumes:
+  rows:
+`
+
+func TestRehearsalInASwarmRunsNewImagesAndTheirMigration(t *testing.T) {
+	u := newTagUser(t, "stack", "")
+	dockerd.Docker(t, "swarm", "init", "--advertise-addr="+dockerd.Addr(t))
+	u.startAgent()
+	u.publish("1")
+	dockerd.Docker(t, "tag", "busybox", u.image+":files")
+	dockerd.Docker(t, "push", u.image+":files")
+	text := fmt.Sprintf(rehearsedStack, u.image+":files", u.image)
+	must.NoError(t, os.WriteFile(filepath.Join(u.cluster.WorkDir, "compose.yaml"), []byte(text), 0o644))
+	u.sees(true, "", "up", "-remote")
+	u.publish("2")
+	for _, command := range []string{"update", "up"} {
+		u.sees(false, "/ now answers 404 instead of 200", command, "-rehearse", "-remote")
+	}
+	u.runs("1")
 }
