@@ -1,0 +1,124 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"mime/multipart"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/test/must"
+)
+
+// damageDone is what a harmful version prints before it crashes.
+const damageDone = "the rows and the files are deleted"
+
+// harmfulWordPress replaces the image in the Compose file. The version answers requests for a moment.
+const harmfulWordPress = `image: wordpress:6
+    command:
+      - sh
+      - -c
+      - |
+        echo '<?php require "wp-load.php"; echo $$wpdb->query("TRUNCATE wp_posts") ? "gone" : "";' >damage.php
+        apache2-foreground &
+        until wget -qO- http://127.0.0.1/damage.php | grep -q gone; do sleep 0.2; done
+        rm -rf wp-content/uploads
+        sync
+        echo ` + damageDone + `
+        exit 1`
+
+// harmfulGuestbook replaces the statement with which the guestbook begins to set up its server.
+const harmfulGuestbook = `if _, err := db.Exec(ctx, "DELETE FROM entries"); err != nil {
+		return err
+	}
+	_ = os.RemoveAll(pictures) // The mount point stays.
+	log.Fatal("` + damageDone + `")
+	mux := http.NewServeMux()`
+
+// versionedSite is a site with the files of a version that works, and of one that deletes its data and crashes.
+type versionedSite struct {
+	*site
+	good, harmful map[string]string
+}
+
+// edited returns a copy of a project's files, with one replacement in one file.
+func edited(l *Lab, files map[string]string, name, old, replacement string) map[string]string {
+	l.t.Helper()
+	if !strings.Contains(files[name], old) {
+		l.t.Fatalf("%s does not have %q", name, old)
+	}
+	files = maps.Clone(files)
+	files[name] = strings.Replace(files[name], old, replacement, 1)
+	return files
+}
+
+func deployVersionedWordPress(l *Lab) versionedSite {
+	good := filesOf(l, wordpressExample)
+	harmful := edited(l, good, "compose.yaml", "image: wordpress:6", harmfulWordPress)
+	return versionedSite{site: deployWordPress(l), good: good, harmful: harmful}
+}
+
+func deployVersionedGuestbook(l *Lab) versionedSite {
+	good := filesOf(l, "../../examples/guestbook")
+	good = edited(l, good, "waypoint.hcl", "replicas = 3", `volumes = ["pictures:/pictures"]`)
+	upIn(l, "guestbook", good)
+	check := func(l *Lab) error {
+		_, err := l.Get(urlOf("web"))
+		return err
+	}
+	l.Until(time.Minute, func() error { return check(l) })
+	ledger := NewLedger(picturedGuestbook(urlOf("web")), l.Dial)
+	must.NoError(l.t, ledger.write(l.t.Context(), newClient(l.Dial)))
+	return versionedSite{
+		site:    &site{Ledger: ledger, project: "guestbook", pause: time.Second, check: check},
+		good:    good,
+		harmful: edited(l, good, "main.go", "mux := http.NewServeMux()", harmfulGuestbook),
+	}
+}
+
+// picturedGuestbook is examples/guestbook with a volume, at a URL. A record is a row and a file.
+type picturedGuestbook string
+
+func (g picturedGuestbook) Write(ctx context.Context, client *http.Client, name string) error {
+	var body bytes.Buffer
+	form := multipart.NewWriter(&body)
+	file, err := form.CreateFormFile("picture", "picture.png")
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(Picture(name))
+	if err := errors.Join(err, form.WriteField("name", name), form.Close()); err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, string(g), &body)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", form.FormDataContentType())
+	_, err = Send(client, req, http.StatusSeeOther)
+	return err
+}
+
+// Missing fails if the row of one of the names lacks its file.
+func (g picturedGuestbook) Missing(ctx context.Context, client *http.Client, names []string) ([]string, error) {
+	entries, err := get(ctx, client, string(g)+"entries")
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(entries) {
+		id, name, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		if !slices.Contains(names, name) {
+			continue
+		}
+		if err := hasPicture(ctx, client, string(g)+"pictures/"+id, name); err != nil {
+			return nil, err
+		}
+	}
+	return without(names, strings.Fields(entries)), nil
+}

@@ -1,0 +1,226 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"waypoint/test/harness"
+	"waypoint/test/must"
+)
+
+// revertLimit is how long a site may stay held after a failure, with a takeover and the restore of a database.
+const revertLimit = 6 * time.Minute
+
+// updateFault is a failure during an update, on the machine that writes the sites' volumes and leads the cluster.
+type updateFault struct {
+	name       string
+	hitsRunner bool // The update runs on that machine too.
+	inject     func(*Lab, string)
+}
+
+func updateFaults() []updateFault {
+	powerOff := func(l *Lab, machine string) { l.PowerOff(machine) }
+	kill := func(unit string) func(*Lab, string) {
+		return func(l *Lab, machine string) { l.Machine(machine).Run("systemctl kill --signal=KILL " + unit) }
+	}
+	return []updateFault{
+		{name: "leader", inject: kill("waypoint-server")},
+		{name: "runner", hitsRunner: true, inject: kill("waypoint-runner")},
+		{name: "writer", inject: powerOff},
+		{name: "all three", hitsRunner: true, inject: powerOff},
+	}
+}
+
+// updateStep is the moment at which "up -atomic" prints a text.
+type updateStep struct {
+	name, text string
+	isGood     bool // Only a version that works gets that far.
+}
+
+func updateSteps() []updateStep {
+	return []updateStep{
+		{name: "hold", text: "==> hold"},
+		{name: "stop", text: "==> stop apps"},
+		{name: "checkpoint", text: "==> take checkpoint"},
+		{name: "deploy", text: ": starting"},
+		{name: "verify", text: "==> verify", isGood: true},
+		{name: "commit", text: "==> commit", isGood: true},
+		{name: "failure", text: "==> stop new versions"},
+		{name: "return data", text: "==> return"},
+		{name: "return releases", text: "==> return releases"},
+	}
+}
+
+func TestAFailedUpdateChangesNothing(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	for _, s := range []versionedSite{deployVersionedWordPress(l), deployVersionedGuestbook(l)} {
+		subtest(l, s.project+" is updated", s.update)
+		subtest(l, s.project+" fails its rehearsal", s.failRehearsal)
+		subtest(l, s.project+" fails atomically", s.failAtomically)
+		subtest(l, s.project+" is rolled back", s.failAndRollBack)
+	}
+}
+
+// TestUpdateFaults injects each fault at each step. Both sites are updated at once, and take turns in giving the moment.
+func TestUpdateFaults(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	sites := []versionedSite{deployVersionedWordPress(l), deployVersionedGuestbook(l)}
+	for i, step := range updateSteps() {
+		for j, fault := range updateFaults() {
+			first, second := sites[(i+j)%2], sites[(i+j+1)%2]
+			test := func(l *Lab) { interruptUpdates(l, step, fault, first, second) }
+			if !subtest(l, fault.name+" at "+step.name, test) {
+				return
+			}
+		}
+	}
+}
+
+func (s versionedSite) update(l *Lab) {
+	verify := visitAll(l, s.site)
+	wantAll(l.t, upIn(l, s.project, s.good, "-atomic", "-force"), "commit")
+	verify()
+}
+
+func (s versionedSite) failRehearsal(l *Lab) {
+	s.failures = nil
+	verify := visitAll(l, s.site)
+	harness.Prints(l.t, upCommand(l, s.project, s.harmful, "-rehearse"), 1, damageDone)
+	verify()
+	s.wantNoFailure(l)
+	if list := l.Waypoint("workspace", "list", "-project="+s.project); strings.Contains(list, "rehearsal") {
+		l.t.Error("the fork is left")
+	}
+}
+
+func (s versionedSite) failAtomically(l *Lab) {
+	verify := visitAll(l, s.site)
+	harness.Prints(l.t, upCommand(l, s.project, s.harmful, "-atomic"), 1, damageDone)
+	verify()
+}
+
+func (s versionedSite) failAndRollBack(l *Lab) {
+	visitAll(l, s.site)()
+	// The exit code depends on whether the version has answered before its crash.
+	printed, _ := upCommand(l, s.project, s.harmful).CombinedOutput()
+	l.t.Log(string(printed))
+	l.Until(time.Minute, func() error {
+		missing, err := s.app.Missing(l.t.Context(), newClient(l.Dial), []string{s.confirmed[0].name})
+		if err == nil && len(missing) == 0 {
+			return errors.New("the harmful version has done no harm")
+		}
+		return nil
+	})
+	l.Waypoint("rollback", "-data", "-project="+s.project, approve)
+	visitAll(l, s.site)()
+}
+
+// interruptUpdates updates sites, and injects a fault when the first site reaches a step. The sites must come back
+// without any command, and without the machine.
+func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versionedSite) {
+	victim := gatherOnOneMachine(l, sites)
+	runner := victim
+	if !fault.hitsRunner {
+		runner = without([]string{"a", "b", "c"}, []string{victim})[0]
+	}
+	var visited []*site
+	for _, s := range sites {
+		visited = append(visited, s.site)
+	}
+	verify := visitAll(l, visited...)
+	var updates []*watchedCommand
+	for _, s := range sites {
+		cmd := upCommand(l, s.project, s.harmful, "-atomic", "-host="+runner)
+		if step.isGood {
+			cmd = upCommand(l, s.project, s.good, "-atomic", "-host="+runner, "-force")
+		}
+		updates = append(updates, watch(l, cmd, step.text))
+	}
+	select {
+	case <-updates[0].printed:
+	case <-updates[0].ended:
+		l.t.Fatalf("the update has never printed %q:\n%s", step.text, &updates[0].output)
+	}
+	began := time.Now()
+	fault.inject(l, victim)
+	for i, s := range sites {
+		updates[i].wait(l, revertLimit)
+		first, err := s.Await(l.t.Context(), 1, time.Now(), revertLimit)
+		must.NoError(l.t, err)
+		l.t.Logf("%s confirms writes %s after the fault", s.project, first.Sub(began).Round(time.Second))
+	}
+	verify()
+	if !l.Machine(victim).Running() {
+		l.PowerOn(victim)
+	}
+}
+
+// gatherOnOneMachine waits until the cluster is whole. The machine with the primary of the guestbook's database then
+// becomes the leader and the writer of all volumes. It returns that machine's name.
+func gatherOnOneMachine(l *Lab, sites []versionedSite) string {
+	l.awaitCluster("a", "b", "c")
+	l.awaitMembers("db", "3 of 3 members")
+	machine := l.machineWith("db", "primary")
+	for _, s := range sites {
+		moveTo(l, s.project, machine)
+	}
+	l.Until(time.Minute, func() error {
+		machines, err := machinesNow(l)
+		for _, status := range machines {
+			if status.GetMachine().GetName() == machine && slices.Contains(status.GetRoles(), "leader") {
+				return nil
+			}
+		}
+		return errors.Join(err, l.wantOutput(``, "operator", "raft", "transfer-leader", machine))
+	})
+	return machine
+}
+
+// watchedCommand is a command that runs in the background.
+type watchedCommand struct {
+	printed chan struct{} // is closed when the command has printed the awaited text
+	ended   chan struct{}
+	output  strings.Builder // is complete when the command has ended
+}
+
+func watch(l *Lab, cmd *exec.Cmd, text string) *watchedCommand {
+	w := &watchedCommand{printed: make(chan struct{}), ended: make(chan struct{})}
+	output, err := cmd.StdoutPipe()
+	must.NoError(l.t, err)
+	cmd.Stderr = cmd.Stdout
+	must.NoError(l.t, cmd.Start())
+	go func() {
+		defer close(w.ended)
+		isPrinted := false
+		for lines := bufio.NewScanner(output); lines.Scan(); {
+			fmt.Fprintln(&w.output, lines.Text())
+			if !isPrinted && strings.Contains(lines.Text(), text) {
+				isPrinted = true
+				close(w.printed)
+			}
+		}
+		fmt.Fprintf(&w.output, "the command has ended with %v", cmd.Wait())
+	}()
+	return w
+}
+
+// wait logs the output of the command, whatever its exit code is.
+func (w *watchedCommand) wait(l *Lab, limit time.Duration) {
+	l.t.Helper()
+	select {
+	case <-w.ended:
+		l.t.Log(w.output.String())
+	case <-time.After(limit):
+		l.t.Fatalf("the command still runs after %s", limit)
+	}
+}
