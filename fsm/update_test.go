@@ -77,7 +77,7 @@ func TestNoUpdateIsCommittedAfterARebootOfAWriter(t *testing.T) {
 func TestDataNeverGoesBackAfterAPossibleCommit(t *testing.T) {
 	m := newStores(t).withCopies("data").inChange()
 	m.ok(m.updateStep("update", updatepb.Step_STEP_COMMIT))
-	m.ok(m.updateStep("update", updatepb.Step_STEP_FAIL))
+	m.unchanged(m.updateStep("update", updatepb.Step_STEP_FAIL))
 	m.failJob("update")
 	if u := m.heldBy(); u != nil {
 		t.Errorf("a committed update is %v", u)

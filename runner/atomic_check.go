@@ -23,6 +23,9 @@ func checkRevertible(ctx context.Context, o *operation) error {
 		return fmt.Errorf("list the apps: %w", err)
 	}
 	var obstacles []string
+	if o.attempt.registration.GetPreview() != nil && o.spec.Deploys() {
+		obstacles = append(obstacles, "a preview would get back the data from before its prepare command")
+	}
 	for _, app := range status.GetApps() {
 		if d := app.GetReleased(); d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 			obstacles = append(obstacles, obstaclesOf(o.deployment(d), app.GetRelease().GetPlugin())...)

@@ -136,7 +136,7 @@ func (b *fixture) addNode() {
 		rpcupdate.New(rpcupdate.Config{State: replicated}),
 		rpccheckpoint.New(rpccheckpoint.Config{State: replicated, Now: time.Now}),
 		rpccopies.New(rpccopies.Config{State: replicated}),
-		rpcdatabase.New(rpcdatabase.Config{State: replicated, Keyring: b.Keyring, Servers: b.Servers}),
+		rpcdatabase.New(rpcdatabase.Config{State: replicated, Now: time.Now}),
 		b.tasks,
 		b.hostnames,
 		rpchostname.NewSites(rpchostname.Config{State: replicated, Sealer: b.Keyring}),
