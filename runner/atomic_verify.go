@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
-// This file finds out whether the apps of a held workspace work.
+// This file finds out whether the apps of a held workspace, or those of a rehearsal, work.
 
 const (
 	// minHealthyTime is how long all apps must stay ready before a commit. A worker is ready as soon as it has started.
@@ -82,8 +85,12 @@ func findUnready(ctx context.Context, o *operation) (map[string]bool, error) {
 	return unready, err
 }
 
-// expectedReady leaves out the deployments that stay stopped, and those that were broken before the update.
+// expectedReady leaves out the deployments that stay stopped, and those that were broken before the update. In a
+// rehearsal, the update is nil.
 func (u *atomicUpdate) expectedReady(list []*deploymentpb.Deployment) []*deploymentpb.Deployment {
+	if u == nil {
+		return slices.DeleteFunc(slices.Clone(list), (*deploymentpb.Deployment).IsOver)
+	}
 	isExcused := func(d *deploymentpb.Deployment) bool { return !u.shouldRun(d) || u.wasUnready[d.GetId()] }
 	return slices.DeleteFunc(slices.Clone(list), isExcused)
 }
@@ -151,6 +158,14 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 	}
 }
 
+// rehearseApps deploys apps in the fork of a rehearsal, and verifies them as an atomic update would.
+func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
+	if err := p.startApps(ctx, apps); err != nil {
+		return err
+	}
+	return p.stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) })
+}
+
 // hasRisen reports whether a counter is higher than it was before.
 func hasRisen(before, now map[string]int) bool {
 	for key, count := range before {
@@ -162,5 +177,8 @@ func hasRisen(before, now map[string]int) bool {
 }
 
 func errUnwell(d *deploymentpb.Deployment, what string) error {
+	if strings.HasPrefix(d.GetApp().GetWorkspace(), jobpb.RehearsalPrefix) { // Its logs go with the fork.
+		return errs.New(errs.Conflict, "v%d of %s %s", d.GetSequence(), d.GetApp().GetApp(), what)
+	}
 	return errs.New(errs.Conflict, `v%d of %s %s: see "waypoint logs -app=%[2]s"`, d.GetSequence(), d.GetApp().GetApp(), what)
 }

@@ -39,6 +39,9 @@ func isolate(p *pipeline) error {
 	if known.GetIsolation() == nil {
 		return nil
 	}
+	if p.replay != nil {
+		known.Isolation.SourceVariables = nil // The recipes have their values.
+	}
 	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.spec.GetVariables(), Output: p.output()}
 	return values.Apply(p.project)
 }

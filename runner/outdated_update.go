@@ -139,7 +139,7 @@ func (u *imageUpdate) noteTried(ctx context.Context, moves ...*outdatedpb.Findin
 func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 	apps := u.changedApps(p.project)
 	if u.spec.GetRehearsal() {
-		return p.startApps(ctx, apps)
+		return rehearseApps(ctx, p, apps)
 	}
 	p.built = map[string]*deploymentpb.Artifact{}
 	prepared := map[string]*preparation{}

@@ -169,6 +169,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 			return err
 		}
 	}
+	if p.spec.GetRehearsal() {
+		return rehearseApps(ctx, p, apps)
+	}
 	return p.startApps(ctx, apps)
 }
 

@@ -44,6 +44,19 @@ func TestRehearsalRemovesItsForkHoweverItEnds(t *testing.T) {
 	}
 }
 
+func TestRehearsalFindsWorkerThatCrashesOnceItIsReady(t *testing.T) {
+	u := newTagUser(t, "worker", "")
+	const text = `{name: worker, services: {store: {image: %q, restart: always,
+  command: [sh, -c, 'while sleep 9 && [ $$PG_VERSION = 1 ]; do :; done; echo out of $$OF; exit 1']}}}`
+	must.NoError(t, os.WriteFile(filepath.Join(u.cluster.WorkDir, "compose.yaml"), fmt.Appendf(nil, text, u.image), 0o644))
+	u.publish("1")
+	u.sees(true, "", "up")
+	u.publish("2")
+	for _, command := range []string{"update", "up"} {
+		u.sees(false, "out of worker", command, "-rehearse")
+	}
+}
+
 // rehearsedStack has a migration that damages the files of a storage service in version 2.
 const rehearsedStack = `
 name: stack
@@ -69,8 +82,7 @@ volumes:
 
 func TestRehearsalInASwarmRunsNewImagesAndTheirMigration(t *testing.T) {
 	u := newTagUser(t, "stack", "")
-	dockerd.Docker(t, "swarm", "init", "--advertise-addr="+dockerd.Addr(t))
-	u.startAgent()
+	runAgentUntilEnd(t, u.cluster, "-swarm")
 	u.publish("1")
 	dockerd.Docker(t, "tag", "busybox", u.image+":files")
 	dockerd.Docker(t, "push", u.image+":files")
@@ -80,6 +92,9 @@ func TestRehearsalInASwarmRunsNewImagesAndTheirMigration(t *testing.T) {
 	u.publish("2")
 	for _, command := range []string{"update", "up"} {
 		u.sees(false, "/ now answers 404 instead of 200", command, "-rehearse", "-remote")
+	}
+	if left := dockerd.Docker(t, "service", "ls"); !strings.Contains(left, "store") || strings.Contains(left, "relay") {
+		t.Errorf("want only the services of production, and got\n%s", left)
 	}
 	u.runs("1")
 }

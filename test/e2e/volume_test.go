@@ -72,9 +72,9 @@ func (u *volumeUser) await(holds func(*volumepb.Volume) bool) *volumepb.Volume {
 func (u *volumeUser) startAgent() { runAgentUntilEnd(u.T, u.cluster) }
 
 // runAgentUntilEnd runs "waypoint runner agent" until the test ends.
-func runAgentUntilEnd(t *testing.T, c *harness.Cluster) (pid int) {
+func runAgentUntilEnd(t *testing.T, c *harness.Cluster, flags ...string) (pid int) {
 	ctx, cancel := context.WithCancel(context.Background())
-	agent := c.Command(ctx, "runner", "agent")
+	agent := c.Command(ctx, append([]string{"runner", "agent"}, flags...)...)
 	must.NoError(t, agent.Start())
 	t.Cleanup(func() {
 		cancel()
