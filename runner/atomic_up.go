@@ -24,7 +24,7 @@ type preparation struct {
 }
 
 // isAtomic reports whether the job is an atomic "up". The project's setting applies where there is something to protect.
-func (p *pipeline) isAtomic() bool {
+func isAtomic(p *pipeline) bool {
 	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP || p.spec.GetRehearsal() {
 		return false
 	}
@@ -35,7 +35,7 @@ func (p *pipeline) isAtomic() bool {
 
 // checkAtomicUp refuses what it can before anything is built.
 func checkAtomicUp(ctx context.Context, p *pipeline) error {
-	if !p.isAtomic() {
+	if !isAtomic(p) {
 		return nil
 	}
 	if p.spec.GetApp() != "" || p.spec.GetKeepFailed() {
@@ -57,7 +57,7 @@ func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orp
 	}
 	deploy := func(ctx context.Context) error {
 		if p.spec.GetRemoveOrphans() {
-			if err := orphans.retire(ctx); err != nil {
+			if err := retireOrphans(ctx, orphans); err != nil {
 				return err
 			}
 		}
@@ -69,8 +69,8 @@ func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orp
 	return atomically(ctx, p.operation, deploy)
 }
 
-// retire removes the orphans, but not before the commit of an atomic update.
-func (o *orphans) retire(ctx context.Context) error {
+// retireOrphans removes the orphans, but not before the commit of an atomic update.
+func retireOrphans(ctx context.Context, o *orphans) error {
 	u := o.attempt.update
 	if u == nil {
 		return o.remove(ctx)

@@ -20,7 +20,7 @@ import (
 // This file finds out whether the apps of a held workspace, or those of a rehearsal, work.
 
 const (
-	// minHealthyTime is how long all apps must stay ready before a commit. A worker is ready as soon as it has started.
+	// minHealthyTime is how long all apps must stay ready before a commit. A worker counts as ready without any check.
 	minHealthyTime = 10 * time.Second
 	// healthyDeadline is how long apps that have been ready may take for that.
 	healthyDeadline = time.Minute

@@ -155,13 +155,13 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	// A renamed app serves under its old name until its successor can start, and keeps serving if a build fails.
-	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps) || p.isAtomic()
+	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps) || isAtomic(p)
 	if buildsFirst && p.spec.GetOperation() == jobpb.Operation_OPERATION_UP {
 		if err := p.buildAll(ctx, apps); err != nil {
 			return err
 		}
 	}
-	if p.isAtomic() {
+	if isAtomic(p) {
 		return upAtomically(ctx, p, apps, orphans)
 	}
 	if p.spec.GetRemoveOrphans() {

@@ -71,7 +71,7 @@ func (o *orphans) checkPorts(ctx context.Context, apps []*projectfile.App) error
 // willRemove reports whether the job removes an app as an orphan before it deploys anything.
 func (o *orphans) willRemove(app *apppb.Ref) bool {
 	isApp := func(orphan *runnerpb.DeployedApp) bool { return proto.Equal(o.appRef(orphan.GetName()), app) }
-	return o.spec.GetRemoveOrphans() && !o.isAtomic() && slices.ContainsFunc(o.apps, isApp)
+	return o.spec.GetRemoveOrphans() && !isAtomic(o.pipeline) && slices.ContainsFunc(o.apps, isApp)
 }
 
 // planPorts returns the ports for a new deployment of the app. The platform is to publish those UDP ports that the app

@@ -69,7 +69,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !d.GetEntrypoint() && !allInstancesReady(ctx, platform, serving.describe()) {
 		return nil
 	}
-	req.KeepAddresses = s.isAtomic() || s.keepsAddresses(ctx) // Any new version would hold the workspace.
+	req.KeepAddresses = isAtomic(s.pipeline) || s.keepsAddresses(ctx) // Any new version would hold the workspace.
 	// Otherwise a database would restart each time that an admin and a limited token take turns.
 	forbidden := allowance.Forbidden(s.attempt.registration.GetAllowances())
 	req.KeepConfined = slices.Contains(forbidden, allowance.MachineAddresses)

@@ -27,7 +27,7 @@ type upCheckpoint struct {
 
 // withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
 func withWayBack(p *pipeline, deploy func() error) error {
-	if p.isAtomic() || p.spec.GetRehearsal() {
+	if isAtomic(p) || p.spec.GetRehearsal() {
 		return deploy()
 	}
 	p.checkpoint = &upCheckpoint{}

@@ -200,6 +200,7 @@ func manyFields() map[string]string {
 		"machine/admin/setup.System": "a field for each fact that one script finds on a machine",
 
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
+		"runner.attempt":              "its lease, its output, and what the stages of all of its apps share",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
