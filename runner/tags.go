@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/internal/clock"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
@@ -185,7 +186,7 @@ func builtOrigin(p appPipeline, artifact *plugin.Artifact) *deploymentpb.Origin 
 		return nil
 	}
 	digest := cmp.Or(artifact.Image.Built, artifact.Image.Digest)
-	return &deploymentpb.Origin{Name: name, Digest: digest, Id: digest, PulledAt: timestamppb.Now()}
+	return &deploymentpb.Origin{Name: name, Digest: digest, Id: digest, PulledAt: timestamppb.New(clock.Now())}
 }
 
 // keptArtifact returns the serving artifact if a build would pull a tag against the app's policy, or else nil.

@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/clock"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -27,7 +27,7 @@ type Served struct {
 
 // Keeps reports whether a policy keeps this build for a tag.
 func (s Served) Keeps(name string, policy plugin.PullPolicy) bool {
-	return s.has(name) && policy.Keeps(time.Since(s.Origin.GetPulledAt().AsTime()))
+	return s.has(name) && policy.Keeps(clock.Now().Sub(s.Origin.GetPulledAt().AsTime()))
 }
 
 func (s Served) has(name string) bool { return name != "" && s.Origin.GetName() == name }
@@ -167,7 +167,7 @@ func (t Tag) describe(found *engine.Image, pulled bool) Choice {
 	origin := Describe(t.Name, found)
 	chosen := &plugin.Chosen{ID: found.ID, Pulled: pulled}
 	if pulled {
-		origin.PulledAt = timestamppb.Now()
+		origin.PulledAt = timestamppb.New(clock.Now())
 		chosen.Source = engine.WithDigest(t.Name, origin.GetDigest())
 	}
 	if isSame(origin, t.Served.Origin) {
