@@ -92,7 +92,8 @@ func TestUpdatesKeepTheLoginAndLeaveTheDatabase(t *testing.T) {
 		u.sees(true, "docker pull "+base, "update")
 		u.runs(version)
 	}
-	u.sees(true, "", "workspace", "destroy", "default", "-confirm=default")
+	u.sees(true, "", "destroy", "-auto-approve")
+	u.sees(true, "", "database", "destroy", "db", "-confirm=db")
 }
 
 // inWindow opens a weekly window, and checks the output of its job.

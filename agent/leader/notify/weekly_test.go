@@ -26,6 +26,6 @@ func TestWeeklyUpdatesAreToldUnlessNothingWasNew(t *testing.T) {
 		ends(jobpb.State_STATE_CANCELED)
 		w.hears(soon, "Deployment of shop failed")
 		ends(jobpb.State_STATE_SUCCEEDED)
-		w.hears(keepResolved + soon)
+		w.hears(soon)
 	})
 }
