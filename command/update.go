@@ -39,7 +39,9 @@ func updateCommand() *cli.Command {
 It needs no project file, and edits none. The update is atomic: visitors wait meanwhile, and after a failure all versions
 and data are as before. If no tag has moved, nothing stops.
 
-A weekly update skips a build that has failed or was rolled back. Its result goes to the notification targets.`,
+Afterward the members of database blocks whose tags have moved restart one at a time. That is not reverted.
+
+A weekly update skips those blocks, and builds that have failed or were rolled back. Its result is notified.`,
 		Examples: `waypoint update -rehearse
 			waypoint update -project=shop
 			waypoint update -weekly="sun 03:00" -min-age=7d`,

@@ -1,23 +1,26 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/outdatedpb"
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/amount"
+	"waypoint/runner/databases"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 )
 
 // updateImages deploys the apps whose tags have moved, from their recipes. If there are none, it holds nobody.
+// Databases follow after the commit, because their members restart one at a time, and need no hold.
 func updateImages(ctx context.Context, o *operation) error {
 	job := o.attempt.job
 	waited := job.GetAssignedAt().AsTime().Sub(job.GetCreatedAt().AsTime())
@@ -31,62 +34,62 @@ func updateImages(ctx context.Context, o *operation) error {
 	if err := u.choose(ctx); err != nil {
 		return err
 	}
-	if len(u.moves) == 0 {
+	if len(u.moves)+len(u.databases) == 0 {
 		o.printf("There is nothing to update.\n")
 		return nil
 	}
-	if !o.spec.GetRehearsal() {
-		if err := checkRevertible(ctx, o); err != nil {
-			return err
-		}
-	}
-	if err := u.pull(ctx); err != nil {
+	if err := u.updateApps(ctx); err != nil {
 		return err
 	}
-	present := &checkpointpb.Checkpoint{Workspace: o.spec.GetWorkspace()}
-	for _, image := range u.workspace.GetImages() {
-		if image.GetDatabase() {
-			present.Databases = append(present.Databases, &checkpointpb.Database{Name: image.GetName()})
-		}
+	err := u.updateDatabases(ctx)
+	if err != nil && len(u.moves) > 0 {
+		return fmt.Errorf("the apps are updated, but not all databases: %w", err)
 	}
-	r := &replay{checkpoint: present, recipes: u.recipes}
-	return r.withPipeline(ctx, o, func(p *pipeline) error { return u.deploy(ctx, p) })
+	return err
 }
 
 // imageUpdate goes on from the findings of a check.
 type imageUpdate struct {
 	*imageCheck
-	moves []*outdatedpb.Finding // of the apps that get their newest builds
+	moves     []*outdatedpb.Finding // of the apps that get their newest builds
+	databases []*outdatedpb.Finding // of the databases that do
 }
 
 // choose sets the moves. It fails if it cannot tell about an app, because apps may have to move together.
 func (u *imageUpdate) choose(ctx context.Context) error {
 	for _, image := range u.workspace.GetImages() {
 		found := image.GetFinding()
-		switch {
-		case image.GetDatabase() || !image.FollowsTag():
-			if why := strings.TrimSpace(found.GetError() + " " + image.GetNote()); why != "" {
-				u.printf("%s stays as it is. %s\n", image.GetName(), why)
-			}
-		case image.GetState() == outdatedpb.State_STATE_UNKNOWN:
-			return errs.New(errs.Conflict, "nothing was changed, because the newest build of %s is unknown: %s",
-				image.GetName(), found.GetError())
-		case image.GetState() == outdatedpb.State_STATE_OUTDATED:
-			if why := u.whyWait(ctx, image); why != "" {
-				u.printf("%s stays as it is. %s\n", image.GetName(), why)
-				continue
-			}
+		switch why := u.whyStay(ctx, image); {
+		case image.GetState() == outdatedpb.State_STATE_CURRENT:
+		case image.GetState() == outdatedpb.State_STATE_UNKNOWN && !image.GetDatabase():
+			return errs.New(errs.Conflict, "nothing was changed, because the newest build of %s is unknown: %s", image.GetName(), why)
+		case why != "":
+			u.printf("%s stays as it is. %s\n", image.GetName(), why)
+		case image.GetDatabase():
+			u.databases = append(u.databases, found)
+		default:
 			u.moves = append(u.moves, found)
 		}
 	}
 	return nil
 }
 
+// whyStay says why an image that is not up to date stays as it is, or returns "".
+func (u *imageUpdate) whyStay(ctx context.Context, image *outdatedpb.Image) string {
+	isWeekly := u.attempt.job.IsWeeklyUpdate()
+	switch {
+	case image.GetState() != outdatedpb.State_STATE_OUTDATED:
+		return cmp.Or(image.GetFinding().GetError(), image.GetNote())
+	case image.GetDatabase() && (isWeekly || u.spec.GetRehearsal()):
+		return `Only a plain "waypoint update" gives a database its newest build.`
+	case isWeekly:
+		return u.whyWait(ctx, image)
+	}
+	return ""
+}
+
 // whyWait says why a weekly update leaves out the newest build of an app, or returns "".
 func (u *imageUpdate) whyWait(ctx context.Context, image *outdatedpb.Image) string {
-	if !u.attempt.job.IsWeeklyUpdate() {
-		return ""
-	}
 	window := u.workspace.GetWindow()
 	minAge := window.GetMinAge().AsDuration()
 	age := u.workspace.GetCheckedAt().AsTime().Sub(image.GetFirstSeenAt().AsTime())
@@ -108,6 +111,45 @@ func (u *imageUpdate) repeatsBuild(ctx context.Context, image *outdatedpb.Image)
 	return slices.ContainsFunc(later, func(tried string) bool {
 		return u.lookup.SameBuild(ctx, query, tried, image.GetFinding().GetNewestDigest())
 	})
+}
+
+func (u *imageUpdate) updateDatabases(ctx context.Context) error {
+	job := databaseStage{u.operation}.job()
+	// A database does not record who has named its image, so it is as confined as any app beside it.
+	for _, r := range u.recipes {
+		if r.GetConfined() {
+			ctx = recipeContext(ctx, u.operation, r)
+			job.Forbidden = allowance.Forbidden(u.attempt.registration.GetAllowances())
+		}
+	}
+	var failures []error
+	for _, move := range u.databases {
+		refresh := func() (string, error) { return databases.Refresh(ctx, job, move.GetName(), move.GetNewestDigest()) }
+		failures = append(failures, u.stage("database", move.GetName(), refresh))
+	}
+	return errors.Join(failures...)
+}
+
+func (u *imageUpdate) updateApps(ctx context.Context) error {
+	if len(u.moves) == 0 {
+		return nil
+	}
+	if !u.spec.GetRehearsal() {
+		if err := checkRevertible(ctx, u.operation); err != nil {
+			return err
+		}
+	}
+	if err := u.pull(ctx); err != nil {
+		return err
+	}
+	present := &checkpointpb.Checkpoint{Workspace: u.spec.GetWorkspace()}
+	for _, image := range u.workspace.GetImages() {
+		if image.GetDatabase() {
+			present.Databases = append(present.Databases, &checkpointpb.Database{Name: image.GetName()})
+		}
+	}
+	r := &replay{checkpoint: present, recipes: u.recipes}
+	return r.withPipeline(ctx, u.operation, func(p *pipeline) error { return u.deploy(ctx, p) })
 }
 
 // pull gets the new builds while the apps still serve.

@@ -16,6 +16,8 @@ func (x *Job) IsWeeklyUpdate() bool { return x.GetSpec().UpdatesImages() && x.Ge
 
 // IsEmptyUpdate reports whether the job is an update that has found nothing to deploy.
 func (x *Job) IsEmptyUpdate() bool {
-	deploys := slices.ContainsFunc(x.GetStages(), func(s *Stage) bool { return s.GetName() == "deploy" })
+	deploys := slices.ContainsFunc(x.GetStages(), func(s *Stage) bool {
+		return s.GetName() == "deploy" || s.GetName() == "database"
+	})
 	return x.GetSpec().UpdatesImages() && x.GetState() == State_STATE_SUCCEEDED && !deploys
 }

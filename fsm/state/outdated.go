@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -29,15 +27,11 @@ func (tx *Tx) ListImages(project, workspace string) (list []*outdatedpb.Workspac
 		if project != "" && project != p.GetName() {
 			continue
 		}
-		var names []string
-		for _, counters := range tx.ProjectCounters(p.GetName()) {
-			name := counters.GetApp().GetWorkspace()
-			if name == workspace || (workspace == "" && !tx.IsDisposable(p.GetName(), name)) {
-				names = append(names, name)
+		for _, name := range tx.usedWorkspaces(p) {
+			isSelected := name == workspace || (workspace == "" && !tx.IsDisposable(p.GetName(), name))
+			if !isSelected {
+				continue
 			}
-		}
-		slices.Sort(names)
-		for _, name := range slices.Compact(names) {
 			if w := tx.Images(p.GetName(), name); len(w.GetImages()) > 0 {
 				list = append(list, w)
 			}
@@ -117,22 +111,15 @@ func compareBuilds(image *outdatedpb.Image) (outdatedpb.State, string) {
 	case found.GetError() != "":
 		return outdatedpb.State_STATE_UNKNOWN, ""
 	case image.GetDigest() == "":
-		return outdatedpb.State_STATE_UNKNOWN, "The build that it runs is not recorded. " + databaseRemedy(image)
+		return outdatedpb.State_STATE_UNKNOWN, `Its build is not recorded: "waypoint up -force" records that of a pulled image.`
 	case image.GetDigest() == found.GetNewestDigest():
 		return outdatedpb.State_STATE_CURRENT, ""
 	case image.GetDigest() != found.GetDigest():
 		return outdatedpb.State_STATE_UNKNOWN, "It has changed since the last check."
 	case found.GetSameBuild():
 		return outdatedpb.State_STATE_CURRENT, ""
-	case image.GetDatabase():
-		return outdatedpb.State_STATE_OUTDATED, databaseRemedy(image)
 	case image.WasTried():
 		return outdatedpb.State_STATE_OUTDATED, "The newest build has been tried before, so a weekly update skips it."
 	}
 	return outdatedpb.State_STATE_OUTDATED, ""
-}
-
-func databaseRemedy(image *outdatedpb.Image) string {
-	return fmt.Sprintf(`A database gets the newest build through "docker pull %s" on the machines that deploy, `+
-		`and then "waypoint up -force".`, image.GetTag())
 }

@@ -30,6 +30,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
@@ -73,6 +74,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	clusterpb.RegisterClusterServer(server, clusterpb.UnimplementedClusterServer{})
 	nodepb.RegisterNodeServiceServer(server, nodepb.UnimplementedNodeServiceServer{})
 	notifypb.RegisterNotifyServiceServer(server, notifypb.UnimplementedNotifyServiceServer{})
+	outdatedpb.RegisterOutdatedServiceServer(server, outdatedpb.UnimplementedOutdatedServiceServer{})
 	configpb.RegisterConfigServer(server, configpb.UnimplementedConfigServer{})
 	copiespb.RegisterCopiesServiceServer(server, copiespb.UnimplementedCopiesServiceServer{})
 	databasepb.RegisterDatabaseServiceServer(server, databasepb.UnimplementedDatabaseServiceServer{})

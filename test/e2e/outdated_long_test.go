@@ -60,7 +60,7 @@ app "store" {
   }
 }`
 
-func TestUpdatesKeepTheLoginAndLeaveTheDatabase(t *testing.T) {
+func TestUpdatesKeepTheLoginAndRefreshTheDatabase(t *testing.T) {
 	u := newTagUser(t, "private", "docker-pull")
 	private := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, password, _ := r.BasicAuth(); password != "open sesame" {
@@ -72,12 +72,15 @@ func TestUpdatesKeepTheLoginAndLeaveTheDatabase(t *testing.T) {
 	}))
 	t.Cleanup(private.Close)
 	base := u.registry.Listener.Addr().String() + "/postgres:1"
-	publishBase := func(image string) {
-		dockerd.Docker(t, "tag", image, base)
+	publishBase := func(instruction string) {
+		dir := t.TempDir()
+		text := fmt.Sprintf("FROM %s\n%s\n", dockerd.Patroni(), instruction)
+		must.NoError(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(text), 0o644))
+		dockerd.Docker(t, "build", "--tag="+base, dir)
 		dockerd.Docker(t, "push", base)
 	}
 	dockerd.NeedImage(t, dockerd.Patroni())
-	publishBase(string(dockerd.Patroni()))
+	publishBase("ENV BUILD=first")
 	t.Cleanup(func() { dockerd.Docker(t, "rmi", "--force", base) })
 	u.publish("1")
 	text := fmt.Sprintf(privateProject, base, private.Listener.Addr().String()+"/store")
@@ -86,11 +89,19 @@ func TestUpdatesKeepTheLoginAndLeaveTheDatabase(t *testing.T) {
 	if out := u.sees(true, "", "outdated"); strings.Count(out, "up to date") != 2 {
 		t.Error("the app and the database must be up to date")
 	}
-	publishBase(u.image)
-	for _, version := range []string{"2", "3"} {
-		u.publish(version)
-		u.sees(true, "docker pull "+base, "update")
-		u.runs(version)
+	publishBase("ENV BUILD=second")
+	dockerd.Docker(t, "rmi", base)
+	u.publish("2")
+	u.sees(true, "database db", "update")
+	u.sees(true, "nothing to update", "update")
+
+	publishBase("USER root\n" + `RUN path=$(command -v getent) && rm $path && printf '#!/bin/sh\necho glibc 9.9\n' >$path && chmod +x $path`)
+	u.publish("3")
+	u.sees(false, "the apps are updated, but not all databases: database db: its data is for", "update")
+	u.runs("3")
+	running := strings.Fields(dockerd.Docker(t, "ps", "--quiet", "--filter=label=waypoint.project=private"))
+	if !strings.Contains(dockerd.Docker(t, append([]string{"inspect"}, running...)...), "BUILD=second") {
+		t.Error("the database does not run the second build")
 	}
 	u.sees(true, "", "destroy", "-auto-approve")
 	u.sees(true, "", "database", "destroy", "db", "-confirm=db")

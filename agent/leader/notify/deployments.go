@@ -36,9 +36,7 @@ func (s *scan) checkDeployments() {
 		jobpb.State_STATE_FAILED, jobpb.State_STATE_SUCCEEDED, jobpb.State_STATE_CANCELED,
 	}}
 	jobs := slices.DeleteFunc(s.tx.Jobs(ended), func(j *jobpb.Job) bool {
-		// The cluster cancels a weekly update that no runner has taken in its window.
-		isCalledOff := j.GetState() == jobpb.State_STATE_CANCELED && !j.IsWeeklyUpdate()
-		return !j.GetSpec().ChangesVersion() || isCalledOff || j.IsEmptyUpdate() || j.GetSpec().GetRehearsal() || j.GetEndedAt().AsTime().Before(from)
+		return !isReported(j) || j.GetEndedAt().AsTime().Before(from)
 	})
 	slices.SortFunc(jobs, func(a, b *jobpb.Job) int { return a.GetEndedAt().AsTime().Compare(b.GetEndedAt().AsTime()) })
 	failing := map[string]*apppb.Ref{}
@@ -61,6 +59,14 @@ func (s *scan) checkDeployments() {
 			s.streak(key, true) // This keeps closeRest from forgetting the alert.
 		}
 	}
+}
+
+// isReported reports whether the end of a job says anything about a deployment.
+func isReported(job *jobpb.Job) bool {
+	if job.GetState() == jobpb.State_STATE_CANCELED {
+		return job.IsWeeklyUpdate() // The cluster cancels one that no runner has taken in its window.
+	}
+	return job.GetSpec().ChangesVersion() && !job.GetSpec().GetRehearsal() && !job.IsEmptyUpdate()
 }
 
 // isNew reports whether a job has ended after the last job that an alert has reported.

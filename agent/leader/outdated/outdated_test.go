@@ -129,7 +129,7 @@ func TestFindingsAreComparedWithWhatServesNow(t *testing.T) {
 		})
 		s.due(0, "outdated")
 		s.finds("two", &outdatedpb.Finding{Name: "db", Tag: "postgres:17", Digest: "old", NewestDigest: "new"})
-		s.shows("db", "newer build", "docker pull postgres:17")
+		s.shows("db", "newer build", "")
 		for _, step := range []struct {
 			origin        *deploymentpb.Origin
 			summary, note string
