@@ -117,7 +117,7 @@ func (l *Lab) awaitMembers(database, summary string) {
 // machineWith returns the machine whose member of a database has a role.
 func (l *Lab) machineWith(database, role string) string {
 	l.t.Helper()
-	found := regexp.MustCompile(database + `-\d +(\w) +` + role).FindStringSubmatch(l.Waypoint("database", "status", database))
+	found := regexp.MustCompile(database + `-\S+ +(\w) +` + role).FindStringSubmatch(l.Waypoint("database", "status", database))
 	if found == nil {
 		l.t.Fatalf("database %s has no %s", database, role)
 	}

@@ -5,6 +5,7 @@ package hosts
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"maps"
 	"mime/multipart"
@@ -44,7 +45,8 @@ const harmfulGuestbook = `if _, err := db.Exec(ctx, "DELETE FROM entries"); err 
 // versionedSite is a site with the files of a version that works, and of one that deletes its data and crashes.
 type versionedSite struct {
 	*site
-	good, harmful map[string]string
+	good    func() map[string]string // returns another version each time
+	harmful map[string]string
 }
 
 // edited returns a copy of a project's files, with one replacement in one file.
@@ -59,15 +61,21 @@ func edited(l *Lab, files map[string]string, name, old, replacement string) map[
 }
 
 func deployVersionedWordPress(l *Lab) versionedSite {
-	good := filesOf(l, wordpressExample)
-	harmful := edited(l, good, "compose.yaml", "image: wordpress:6", harmfulWordPress)
+	files := filesOf(l, wordpressExample)
+	good := func() map[string]string {
+		return edited(l, files, "compose.yaml", "environment:", "environment:\n      VERSION: v"+rand.Text())
+	}
+	harmful := edited(l, files, "compose.yaml", "image: wordpress:6", harmfulWordPress)
 	return versionedSite{site: deployWordPress(l), good: good, harmful: harmful}
 }
 
 func deployVersionedGuestbook(l *Lab) versionedSite {
-	good := filesOf(l, "../../examples/guestbook")
-	good = edited(l, good, "waypoint.hcl", "replicas = 3", `volumes = ["pictures:/pictures"]`)
-	upIn(l, "guestbook", good)
+	files := filesOf(l, "../../examples/guestbook")
+	files = edited(l, files, "waypoint.hcl", "replicas = 3", `volumes = ["pictures:/pictures"]`)
+	upIn(l, "guestbook", files)
+	good := func() map[string]string {
+		return edited(l, files, "Dockerfile", "CMD", "ENV VERSION="+rand.Text()+"\nCMD")
+	}
 	check := func(l *Lab) error {
 		_, err := l.Get(urlOf("web"))
 		return err
@@ -78,7 +86,7 @@ func deployVersionedGuestbook(l *Lab) versionedSite {
 	return versionedSite{
 		site:    &site{Ledger: ledger, project: "guestbook", pause: time.Second, check: check},
 		good:    good,
-		harmful: edited(l, good, "main.go", "mux := http.NewServeMux()", harmfulGuestbook),
+		harmful: edited(l, files, "main.go", "mux := http.NewServeMux()", harmfulGuestbook),
 	}
 }
 

@@ -68,6 +68,7 @@ func TestAFailedUpdateChangesNothing(t *testing.T) {
 		subtest(l, s.project+" fails atomically", s.failAtomically)
 		subtest(l, s.project+" is rolled back", s.failAndRollBack)
 	}
+	subtest(l, "a tag moves", followTag)
 }
 
 // TestUpdateFaults injects each fault at each step. Both sites are updated at once, and take turns in giving the moment.
@@ -88,7 +89,7 @@ func TestUpdateFaults(t *testing.T) {
 
 func (s versionedSite) update(l *Lab) {
 	verify := visitAll(l, s.site)
-	wantAll(l.t, upIn(l, s.project, s.good, "-atomic", "-force"), "commit")
+	wantAll(l.t, upIn(l, s.project, s.good(), "-atomic"), "commit")
 	verify()
 }
 
@@ -140,10 +141,11 @@ func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versi
 	verify := visitAll(l, visited...)
 	var updates []*watchedCommand
 	for _, s := range sites {
-		cmd := upCommand(l, s.project, s.harmful, "-atomic", "-host="+runner)
+		files := s.harmful
 		if step.isGood {
-			cmd = upCommand(l, s.project, s.good, "-atomic", "-host="+runner, "-force")
+			files = s.good()
 		}
+		cmd := upCommand(l, s.project, files, "-atomic", "-host="+runner)
 		updates = append(updates, watch(l, cmd, step.text))
 	}
 	select {
