@@ -88,6 +88,9 @@ func jobExpire(o *op, c *commandpb.JobExpire) (*commandpb.Result, error) {
 
 // lastFailure returns why a job is not tried again when it has lost its last runner.
 func lastFailure(o *op, job *jobpb.Job, reason string) string {
+	if o.UpdateOf(job) != nil {
+		return reason + `; another job reverts the update: see "waypoint status"`
+	}
 	if startedAttempts(job) == 1 || !o.active(nodeVersion2) {
 		return reason
 	}

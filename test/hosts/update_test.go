@@ -157,10 +157,10 @@ func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versi
 	fault.inject(l, victim)
 	for i, s := range sites {
 		updates[i].wait(l, revertLimit)
-		first, err := s.Await(l.t.Context(), 1, time.Now(), revertLimit)
+		_, err := s.Await(l.t.Context(), 1, time.Now(), revertLimit)
 		must.NoError(l.t, err)
-		l.t.Logf("%s confirms writes %s after the fault", s.project, first.Sub(began).Round(time.Second))
 	}
+	l.t.Logf("all sites confirm writes %s after the fault", time.Since(began).Round(time.Second))
 	verify()
 	if !l.Machine(victim).Running() {
 		l.PowerOn(victim)
