@@ -37,7 +37,8 @@ var confinements = []struct {
 	{"Auth/RevokeToken", refuses, `id:"$TOKEN"`},
 	{"Auth/WhoAmI", exempt, ofCaller},
 
-	{"UpdateService/Advance", otherJobs, `$FENCE`},
+	{"UpdateService/Advance", exempt, ofJob},
+
 	{"CheckpointService/Take", otherJobs, `$FENCE`},
 	{"CheckpointService/ListRollbacks", exempt, byView},
 
