@@ -204,6 +204,7 @@ func manyFields() map[string]string {
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
+		"runner/projectfile.Options":  "a field for each way in which jobs read a project file",
 		"runner/projectfile.Project":  "a field for each kind of block, and for each finding about the file",
 	}
 }
