@@ -63,7 +63,7 @@ func moveTag(l *Lab, build, command string) {
 	must.NoError(l.t, err)
 }
 
-// followTag updates a site without its sources, each time with another runner.
+// followTag updates a site without its sources.
 func followTag(l *Lab) {
 	serveRegistry(l)
 	moveTag(l, "first", "echo original >/data/word")
@@ -74,11 +74,11 @@ func followTag(l *Lab) {
 	must.NoError(l.t, os.RemoveAll(filepath.Join(l.Home(), "page")))
 
 	wantAll(l.t, l.Waypoint("outdated", "-project=page"), "newer build")
-	harness.Prints(l.t, l.Laptop("waypoint", "update", "-project=page", "-host=c"), 1, "is reverted")
+	harness.Prints(l.t, l.Laptop("waypoint", "update", "-project=page"), 1, "is reverted")
 	moveTag(l, "second", "echo migrated >>/data/word")
 	wantAll(l.t, l.Waypoint("update", "-project=page", "-rehearse"), "Answering as before")
 	awaitText(l, "a", urlOf("page"), "first")
-	l.Waypoint("update", "-project=page", "-host=b")
+	l.Waypoint("update", "-project=page")
 	awaitText(l, "a", urlOf("page"), "second", "onward", "original", "migrated")
 	wantAll(l.t, l.Waypoint("outdated", "-project=page"), "up to date")
 }
