@@ -17,6 +17,7 @@ import (
 	"waypoint/runner/databases"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/recipe"
 )
 
 // updateImages deploys the apps whose tags have moved, from their recipes. If there are none, it holds nobody.
@@ -134,6 +135,11 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 	if len(u.moves) == 0 {
 		return nil
 	}
+	for _, move := range u.moves {
+		if err := checkHasTasks(u.recipes, move.GetName()); err != nil {
+			return err
+		}
+	}
 	if !u.spec.GetRehearsal() {
 		if err := checkRevertible(ctx, u.operation); err != nil {
 			return err
@@ -150,6 +156,19 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 	}
 	r := &replay{checkpoint: present, recipes: u.recipes}
 	return r.withPipeline(ctx, u.operation, func(p *pipeline) error { return u.deploy(ctx, p) })
+}
+
+// checkHasTasks refuses to update an app without the tasks that migrate its data. A restored workspace has run none of
+// its tasks, and so lacks their recipes.
+func checkHasTasks(recipes map[string]recipe.Opened, app string) error {
+	for _, d := range recipes[app].Content.GetDependencies() {
+		_, isKnown := recipes[d.GetApp()]
+		if !isKnown && d.GetCondition() == string(projectfile.Completed) {
+			return errs.New(errs.Conflict, "nothing was changed, because %s depends on the task %s, "+
+				`which has not run in this workspace: run "waypoint up" once`, app, d.GetApp())
+		}
+	}
+	return nil
 }
 
 // pull gets the new builds while the apps still serve.
