@@ -23,7 +23,7 @@ const (
 
 // commands returns the table of all commands.
 func commands() cli.Table {
-	table := slices.Concat(startCommands(), appCommands(), recordCommands(), clusterCommands())
+	table := slices.Concat(startCommands(), deployCommands(), appCommands(), recordCommands(), clusterCommands())
 	for i, e := range table {
 		table[i].Aliases = append(e.Aliases, synonyms(e.Name)...)
 	}
@@ -74,7 +74,7 @@ func startCommands() cli.Table {
 	}
 }
 
-func appCommands() cli.Table {
+func deployCommands() cli.Table {
 	return cli.Table{
 		{Name: "up", Heading: headingDeploy, New: upCommand},
 		{Name: "build", Heading: headingDeploy, New: buildCommand},
@@ -95,7 +95,11 @@ func appCommands() cli.Table {
 		{Name: "workspace list", New: workspaceListCommand},
 		{Name: "workspace fork", New: workspaceForkCommand},
 		{Name: "workspace destroy", New: workspaceDestroyCommand},
+	}
+}
 
+func appCommands() cli.Table {
+	return cli.Table{
 		{Name: "status", Heading: headingRunning, New: statusCommand},
 		{Name: "top", Heading: headingRunning, New: topCommand},
 		{Name: "restart", Heading: headingRunning, New: restartCommand},
