@@ -17,6 +17,7 @@ database "db" {
   use "postgres" { version = %q }
 }
 app "worker" {
+  url { enabled = false }
   build {
     use "docker" {}
   }
@@ -25,6 +26,7 @@ app "worker" {
   }
 }
 app "web" {
+  url { enabled = false }
   before_release = ["sh", "-c", %q]
   build {
     use "docker" {}
@@ -69,4 +71,5 @@ func TestRowsAndVersionsReturnToBeforeAFailedMigration(t *testing.T) {
 	wantState("old 250")
 	t.Log(s.must("rollback", "-data", "-auto-approve", regexp.MustCompile(`-checkpoint=\w+`).FindString(out)))
 	wantState("newer 252")
+	s.destroy("default")
 }

@@ -84,3 +84,15 @@ func TestOldImagesArePruned(t *testing.T) {
 		t.Errorf("of the deployed image and %s are left:\n%s", built, left)
 	}
 }
+
+func TestTheImageOfACheckpointIsNotPruned(t *testing.T) {
+	b := newFixture(t)
+	first := b.build(forever+"LABEL kept=0", nil).Image.Name
+	b.app.KeptImages = []string{dockerd.Docker(t, "inspect", "--format={{.Id}}", first)}
+	for n := range engine.KeptBuilds + 1 {
+		b.build(forever+"LABEL kept="+string(rune('1'+n)), nil)
+	}
+	if left := dockerd.Docker(t, "images", "--format={{.Repository}}:{{.Tag}}", image.Repository(b.app)); !strings.Contains(left, first) {
+		t.Errorf("%s is not among\n%s", first, left)
+	}
+}
