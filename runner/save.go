@@ -24,6 +24,10 @@ func (s saveStage) api() checkpointpb.BackupServiceClient {
 
 // run goes on after the failure of a volume or a database, and then saves the others as a partial checkpoint.
 func (s saveStage) run(ctx context.Context) error {
+	// With a bucket that is full, restic and pgBackRest would fail only after minutes, and would not say why.
+	if err := imageBucket(s.operation).Try(ctx); err != nil {
+		return fmt.Errorf("try the cluster's bucket: %w", err)
+	}
 	databases := databaseStage(s).job()
 	if err := databases.AwaitBaseBackups(ctx); err != nil {
 		s.printf("Warning: %v\n", err) // Archive refuses a database that still lacks its backup.

@@ -46,6 +46,16 @@ func (b Bucket) Save(ctx context.Context, name string, image v1.Image) (*checkpo
 	return saved, nil
 }
 
+// Try writes a tiny blob, which the servers store each time and delete with the unused layers.
+func (b Bucket) Try(ctx context.Context) error {
+	blob := static.NewLayer([]byte("{}"), "")
+	described, err := partial.Descriptor(blob)
+	if err != nil {
+		return err
+	}
+	return b.put(ctx, described, blob)
+}
+
 func (b Bucket) put(ctx context.Context, described *v1.Descriptor, blob v1.Layer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
