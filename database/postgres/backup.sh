@@ -51,7 +51,7 @@ archiving() {
 	local waiting
 	[[ ! -e $volume/gap ]] || fail "changes have not reached the backups, and were dropped so that the disk does not fill"
 	waiting=$(find "$data/pg_wal/archive_status" -name '*.ready' -mmin +1 | wc -l)
-	((waiting == 0)) || fail "changes do not reach the backups: $(pgbackrest repo-ls --io-timeout=5 2>&1 | grep -m1 ERROR || echo "$waiting WAL segments wait")"
+	((waiting == 0)) || fail "changes do not reach the backups: $(pgbackrest repo-ls --io-timeout=5 archive 2>&1 | grep -m1 ERROR || echo "$waiting WAL segments wait")"
 }
 
 # mark_wal commits a message that changes no data, and prints its LSN.
