@@ -124,7 +124,7 @@ func TestAKilledRestoreGoesOnWhenItIsRepeated(t *testing.T) {
 	t.Log(s.must("backup", "restore"))
 	s.shows("default", "green")
 	s.says("red", "database", "connect", "db-old", "--", "-c", "SELECT color FROM colors")
-	if list := s.must("database", "list"); strings.Contains(list, "db-r") || strings.Contains(list, "cache-r") {
+	if list := s.must("database", "list"); strings.Contains(list, "shop/db-r") || strings.Contains(list, "shop/cache-r") {
 		t.Errorf("spare databases are left:\n%s", list)
 	}
 	s.destroy("default")
