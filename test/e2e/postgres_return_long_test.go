@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,12 +44,13 @@ func TestPostgresReturnsToCheckpoints(t *testing.T) {
 	s.prints(0, "sum 11\n", "database", "connect", "then", "--", "--command=SELECT 'sum ' || sum(id) FROM orders")
 	s.must("database", "destroy", "then", "-confirm=then")
 
-	s.prints(0, "in the database db-old,", "rollback", "-data", "-auto-approve")
+	undo := regexp.MustCompile(`-checkpoint=\w+`)
+	out := s.prints(0, "in the database db-old,", "rollback", "-data", "-auto-approve")
 	s.answers("SELECT sum(id) FROM orders", "1")
-	s.prints(0, "in the database db-old2,", "rollback", "-data", "-auto-approve")
+	out = s.prints(0, "in the database db-old2,", "rollback", "-data", undo.FindString(out), "-auto-approve")
 	s.answers("SELECT sum(id) FROM orders", "211")
 	s.must("database", "destroy", "db-old2", "-confirm=db-old2")
-	s.refuses("in a destroyed database", "rollback", "-data", "-auto-approve")
+	s.refuses("in a destroyed database", "rollback", "-data", undo.FindString(out), "-auto-approve")
 	s.destroy("db", "db-old")
 }
 
@@ -85,10 +87,12 @@ func (s *postgresShop) edit(from, to string) {
 }
 
 // prints runs a command without a time limit, and checks its exit code and its output.
-func (s *postgresShop) prints(code int, want string, args ...string) {
+func (s *postgresShop) prints(code int, want string, args ...string) string {
 	s.Helper()
 	s.cluster.WorkDir = s.folder
-	s.Log(harness.Prints(s.T, s.cluster.Command(s.Context(), args...), code, want))
+	out := harness.Prints(s.T, s.cluster.Command(s.Context(), args...), code, want)
+	s.Log(out)
+	return out
 }
 
 func (s *postgresShop) hasDatabases(want ...string) {
