@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/checkpointpb"
 	"waypoint/internal/task"
+	"waypoint/runner/databases"
 	"waypoint/runner/volumes"
 )
 
@@ -52,6 +53,9 @@ func returnDatabases(ctx context.Context, o *operation, c *checkpointpb.Checkpoi
 		if err != nil {
 			return err
 		}
+		o.attempt.update.postpone(func(ctx context.Context) error {
+			return databases.StartReplaced(ctx, databaseStage{o}.job(), saved.GetName())
+		})
 	}
 	return nil
 }

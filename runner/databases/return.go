@@ -30,7 +30,7 @@ type wayBack struct {
 // Any runner can repeat it with the same updateID, which is the ID of the job that has begun the running update.
 //
 // If that job has taken the checkpoint, the update has failed, and its writes were confirmed to nobody. The present
-// database is then destroyed, and leaves its backups to its successor. Otherwise it runs on under another name.
+// database is then destroyed, and leaves its backups to its successor. Otherwise it is kept: see StartReplaced.
 func (j *Job) Return(
 	ctx context.Context, c *checkpointpb.Checkpoint, saved *checkpointpb.Database, updateID string,
 ) (string, error) {
@@ -59,9 +59,18 @@ func (j *Job) Return(
 	if former == nil {
 		return "back at the checkpoint", err
 	}
-	j.startFormer(ctx, former.Name())
 	return fmt.Sprintf(`back at the checkpoint; its later data is in the database %s, `+
-		`until "waypoint database destroy %[1]s"`, former.Name()), ctx.Err()
+		`until "waypoint database destroy %[1]s"`, former.Name()), nil
+}
+
+// StartReplaced starts the database that Return has replaced and kept, if any. Visitors need not wait for that.
+func StartReplaced(ctx context.Context, j *Job, name string) error {
+	list, err := j.list(ctx)
+	former := withID(list, withName(list, name).GetDatabase().GetRename().GetPartnerId()).GetDatabase()
+	if former.GetRename().GetPending() {
+		j.startFormer(ctx, former.Name())
+	}
+	return err
 }
 
 func (w wayBack) undoesUpdate() bool { return w.checkpoint.GetJobId() == w.updateID }

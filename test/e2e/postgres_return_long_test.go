@@ -62,14 +62,15 @@ func TestPostgresReturnsFromItsBucket(t *testing.T) {
 	s.prints(0, "", "up")
 	s.awaitBackups("db")
 	s.answers("CREATE TABLE orders AS SELECT 1 AS id", "")
-	before := time.Now().Format(time.RFC3339Nano)
-	s.answers("INSERT INTO orders VALUES (10)", "")
+	s.migrates(bucket, "INSERT INTO orders VALUES (10)", 0)
+	s.prints(0, "", "up")
 	s.migrates(bucket, "DROP TABLE orders", 1)
 	s.prints(1, "back at the checkpoint", "up", "-atomic")
 	s.answers("SELECT sum(id) FROM orders", "11")
-	s.prints(0, "", "database", "restore", "-at="+before, "-as=then")
-	s.prints(0, "sum 1\n", "database", "connect", "then", "--", "--command=SELECT 'sum ' || sum(id) FROM orders")
-	s.destroy("db", "then")
+	s.prints(0, "", "rollback", "-data", "-auto-approve")
+	s.answers("SELECT sum(id) FROM orders", "1")
+	s.prints(0, "sum 11\n", "database", "connect", "db-old", "--", "--command=SELECT 'sum ' || sum(id) FROM orders")
+	s.destroy("db", "db-old")
 }
 
 // migrates writes a project file whose app runs SQL before its release, and then exits with a code.
@@ -90,9 +91,7 @@ func (s *postgresShop) edit(from, to string) {
 func (s *postgresShop) prints(code int, want string, args ...string) string {
 	s.Helper()
 	s.cluster.WorkDir = s.folder
-	out := harness.Prints(s.T, s.cluster.Command(s.Context(), args...), code, want)
-	s.Log(out)
-	return out
+	return harness.Prints(s.T, s.cluster.Command(s.Context(), args...), code, want)
 }
 
 func (s *postgresShop) hasDatabases(want ...string) {
