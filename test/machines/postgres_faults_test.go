@@ -3,9 +3,9 @@
 package machines_test
 
 import (
-	"bufio"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -102,16 +102,24 @@ func TestPostgresReturnsWithoutItsPrimary(t *testing.T) {
 	t.Cleanup(guest.Stop)
 	must.NoError(t, guest.Await(ctx, 20, 2*time.Minute))
 
+	// The new version deletes all rows, and never becomes ready.
+	program := filepath.Join(s.Cluster.WorkDir, "main.go")
+	source, err := os.ReadFile(program)
+	must.NoError(t, err)
+	damaging := strings.Replace(string(source), "CREATE TABLE", "DELETE FROM entries; CREATE TABLE", 1)
+	must.NoError(t, os.WriteFile(program, []byte(damaging), 0o600))
 	change(t, s, "/healthz", "/missing")
 	update := s.Cluster.Command(ctx, "up", "-atomic")
-	out, err := update.StdoutPipe()
-	must.NoError(t, err)
-	update.Stderr = update.Stdout
 	must.NoError(t, update.Start())
-	for lines := bufio.NewScanner(out); lines.Scan() && !strings.Contains(lines.Text(), "==> deploy"); {
-		t.Log(lines.Text())
-	}
-	sees(t, ctx, s, "DELETE", "database", "connect", "--", "--command=DELETE FROM entries")
+	primary, err := s.Machines[0].Container(ctx, "label=waypoint.member=db-1")
+	must.NoError(t, err)
+	within(t, ctx, 4*time.Minute, func() error {
+		count, err := s.Machines[0].Docker(ctx, "exec", primary.ID, "psql", "--host=/tmp", "-Atc", "SELECT count(*) FROM entries", "app")
+		if strings.TrimSpace(count) != "0" {
+			return fmt.Errorf("there are still %s entries: %v", count, err)
+		}
+		return nil
+	})
 	must.NoError(t, s.Kill(s.Cluster.Nodes[0]))
 	_ = update.Process.Kill() // It may have ended with its machine.
 	_ = update.Wait()
