@@ -106,11 +106,18 @@ func TestPostgresReturnsWithoutItsPrimary(t *testing.T) {
 	program := filepath.Join(s.Cluster.WorkDir, "main.go")
 	source, err := os.ReadFile(program)
 	must.NoError(t, err)
-	damaging := strings.Replace(string(source), "CREATE TABLE", "DELETE FROM entries; CREATE TABLE", 1)
+	damaging := strings.Replace(string(source), "CREATE TABLE", "DELETE FROM entries; COMMIT; SELECT 1 / 0; CREATE TABLE", 1)
 	must.NoError(t, os.WriteFile(program, []byte(damaging), 0o600))
-	change(t, s, "/healthz", "/missing")
+	change(t, s, "/healthz", "/") // This page runs the schema.
 	update := s.Cluster.Command(ctx, "up", "-atomic")
+	update.Stdout = t.Output()
+	update.Stderr = update.Stdout
 	must.NoError(t, update.Start())
+	endUpdate := func() { // It may have ended with its machine.
+		_ = update.Process.Kill()
+		_ = update.Wait()
+	}
+	defer endUpdate()
 	primary, err := s.Machines[0].Container(ctx, "label=waypoint.member=db-1")
 	must.NoError(t, err)
 	within(t, ctx, 4*time.Minute, func() error {
@@ -121,8 +128,7 @@ func TestPostgresReturnsWithoutItsPrimary(t *testing.T) {
 		return nil
 	})
 	must.NoError(t, s.Kill(s.Cluster.Nodes[0]))
-	_ = update.Process.Kill() // It may have ended with its machine.
-	_ = update.Wait()
+	endUpdate()
 
 	err = guest.Await(ctx, 20, 8*time.Minute)
 	t.Log(s.Cluster.Run(ctx, "job", "list", "-json"))
