@@ -34,7 +34,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 		return err
 	}
 	if !o.spec.RollsBackData() {
-		if err := (databaseStage{o}).job().CheckReversible(ctx); err != nil {
+		if err := (databaseStage{o}).job().Archives().CheckReversible(ctx); err != nil {
 			return err
 		}
 	}
@@ -112,7 +112,7 @@ func commit(ctx context.Context, o *operation) error {
 	}
 	if !o.spec.RollsBackData() { // A rollback has replaced the databases of its checkpoint.
 		// This fails after a failover too, which may have dropped a part of a migration.
-		if err := (databaseStage{o}).job().Secure(ctx, o.attempt.update.checkpoint); err != nil {
+		if err := (databaseStage{o}).job().Archives().Secure(ctx, o.attempt.update.checkpoint); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // awaitDurable waits until the job's checkpoint would survive the loss of any machine.
 func awaitDurable(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
-	if err := (databaseStage{o}).job().Secure(ctx, c); err != nil {
+	if err := (databaseStage{o}).job().Archives().Secure(ctx, c); err != nil {
 		return err
 	}
 	return o.copies(o.appRef("")).AwaitCopied(ctx, c)

@@ -53,7 +53,7 @@ func prefetchDatabases(ctx context.Context, o *operation, rollback *checkpointpb
 		return nil
 	}
 	job := databaseStage{o}.job()
-	if err := job.CheckReversible(ctx); err != nil {
+	if err := job.Archives().CheckReversible(ctx); err != nil {
 		return fmt.Errorf(`the rollback could not be undone: %w; or use "waypoint database restore"`, err)
 	}
 	c := rollback.GetCheckpoint()

@@ -28,8 +28,8 @@ func (s saveStage) run(ctx context.Context) error {
 	if err := imageBucket(s.operation).Try(ctx); err != nil {
 		return fmt.Errorf("try the cluster's bucket: %w", err)
 	}
-	databases := databaseStage(s).job()
-	if err := databases.AwaitBaseBackups(ctx); err != nil {
+	archives := databaseStage(s).job().Archives()
+	if err := archives.AwaitBaseBackups(ctx); err != nil {
 		s.printf("Warning: %v\n", err) // Archive refuses a database that still lacks its backup.
 	}
 	c, err := takeCheckpoint(ctx, s.operation)
@@ -39,7 +39,7 @@ func (s saveStage) run(ctx context.Context) error {
 	request := &checkpointpb.FinishRequest{Fence: s.fence, DatabaseBytes: map[string]uint64{}}
 	var failures []error
 	for _, db := range c.GetDatabases() {
-		archive := func() (string, error) { return databases.Archive(ctx, db) }
+		archive := func() (string, error) { return archives.Archive(ctx, db) }
 		if err := s.stage("database "+db.GetName(), "", archive); err != nil {
 			failures = append(failures, err)
 			request.FailedDatabases = append(request.FailedDatabases, db.GetName())

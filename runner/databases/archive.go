@@ -18,7 +18,11 @@ import (
 	"waypoint/internal/task"
 )
 
-// This file makes sure that the backups of databases reach a checkpoint.
+// Archives makes sure that the backups of a workspace's databases reach a checkpoint.
+type Archives struct{ job *Job }
+
+// Archives returns the archives of the databases in the job's workspace.
+func (j *Job) Archives() Archives { return Archives{job: j} }
 
 const (
 	// baseBackupLimit is how long a job waits for a backup. The next job goes on waiting for a large one.
@@ -29,8 +33,8 @@ const (
 
 // AwaitBaseBackups waits until each database has a backup from which its archive leads to the present. The servers make
 // one by themselves for a new database or bucket, after a failover, and after a failure.
-func (j *Job) AwaitBaseBackups(ctx context.Context) error {
-	list, err := j.list(ctx)
+func (a Archives) AwaitBaseBackups(ctx context.Context) error {
+	list, err := a.job.list(ctx)
 	if err != nil {
 		return err
 	}
@@ -39,18 +43,18 @@ func (j *Job) AwaitBaseBackups(ctx context.Context) error {
 		if status.GetDatabase().GetSpec().GetLeftOut() {
 			continue
 		}
-		if err := j.awaitBaseBackup(ctx, status); err != nil {
+		if err := a.awaitBaseBackup(ctx, status); err != nil {
 			failures = append(failures, fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err))
 		}
 	}
 	return errors.Join(failures...)
 }
 
-func (j *Job) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (err error) {
+func (a Archives) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (err error) {
 	name := status.GetDatabase().Name()
 	knownFailure := status.GetDatabase().GetBackups().GetStatus().GetBackupFailure().GetAt().AsTime()
 	if lacksBaseBackup(status) {
-		j.printf("waiting for a backup of database %s", name)
+		a.job.printf("waiting for a backup of database %s", name)
 	}
 	for began := time.Now(); lacksBaseBackup(status); {
 		failure := status.GetDatabase().GetBackups().GetStatus().UnresolvedFailure()
@@ -65,7 +69,7 @@ func (j *Job) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (e
 		if err := task.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
-		if status, err = j.Find(ctx, name); err != nil {
+		if status, err = a.job.Find(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -85,7 +89,7 @@ func isUnbroken(backups *databasepb.Backups, status *databasepb.Status) bool {
 
 // Archive returns a message for users once the backups of a database have all that it had at a checkpoint. It notes the
 // size of the data in taken.
-func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string, error) {
+func (a Archives) Archive(ctx context.Context, taken *checkpointpb.Database) (string, error) {
 	record := taken.GetRecord()
 	if record.GetSpec().GetLeftOut() {
 		return "left out", nil
@@ -96,7 +100,7 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 	if failure := record.GetBackups().GetStatus().UnresolvedFailure(); failure != nil {
 		return "", errs.New(errs.Unavailable, "its backup has failed: %s", failure.GetError())
 	}
-	status, err := j.Find(ctx, taken.GetName())
+	status, err := a.job.Find(ctx, taken.GetName())
 	if err != nil {
 		return "", err
 	}
@@ -104,8 +108,8 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !isUnbroken(record.GetBackups(), status) {
 		return "", errs.New(errs.Conflict, "no backup of its present primary leads to the checkpoint yet: try again")
 	}
-	t := &target{Job: j, db: record}
-	if err := j.flush(ctx, status); err != nil {
+	t := &target{Job: a.job, db: record}
+	if err := a.flush(ctx, status); err != nil {
 		return "", err
 	}
 	taken.Bytes = t.dataSize(ctx, primary)
@@ -114,22 +118,22 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 
 // CheckReversible refuses a PostgreSQL database that could not go back to a checkpoint which is taken now. It waits for a
 // backup that is due.
-func (j *Job) CheckReversible(ctx context.Context) error {
-	list, err := j.list(ctx)
+func (a Archives) CheckReversible(ctx context.Context) error {
+	list, err := a.job.list(ctx)
 	for _, status := range list {
 		db := status.GetDatabase()
 		if db.GetState() != databasepb.State_STATE_READY || db.IsFormer() || engines.TraitsOf(db).Snapshots {
 			continue
 		}
-		if err := j.checkReversible(ctx, status); err != nil {
+		if err := a.checkReversible(ctx, status); err != nil {
 			return fmt.Errorf("database %s could not go back: %w", db.Name(), err)
 		}
 	}
 	return err
 }
 
-func (j *Job) checkReversible(ctx context.Context, status *databasepb.Status) error {
-	t, err := j.open(ctx, status.GetDatabase().Name())
+func (a Archives) checkReversible(ctx context.Context, status *databasepb.Status) error {
+	t, err := a.job.open(ctx, status.GetDatabase().Name())
 	switch {
 	case err != nil:
 		return err
@@ -141,21 +145,21 @@ func (j *Job) checkReversible(ctx context.Context, status *databasepb.Status) er
 	if err := t.checkReach(); err != nil {
 		return err
 	}
-	if err := j.awaitBaseBackup(ctx, status); err != nil {
+	if err := a.awaitBaseBackup(ctx, status); err != nil {
 		return err
 	}
 	// This finds a broken archive, and leaves little to copy while visitors wait.
-	return j.secure(ctx, t.db.Name(), 0)
+	return a.secure(ctx, t.db.Name(), 0)
 }
 
 // Secure returns when the archives of all PostgreSQL databases reach a checkpoint, and survive the loss of a machine.
-func (j *Job) Secure(ctx context.Context, c *checkpointpb.Checkpoint) error {
+func (a Archives) Secure(ctx context.Context, c *checkpointpb.Checkpoint) error {
 	for _, saved := range c.GetDatabases() {
 		record := saved.GetRecord()
 		if saved.GetLsn() == "" || record.IsFormer() || record.GetSpec().GetDisposable() {
 			continue
 		}
-		if err := j.secure(ctx, saved.GetName(), saved.GetTimeline()); err != nil {
+		if err := a.secure(ctx, saved.GetName(), saved.GetTimeline()); err != nil {
 			return fmt.Errorf("database %s: %w", saved.GetName(), err)
 		}
 	}
@@ -163,17 +167,17 @@ func (j *Job) Secure(ctx context.Context, c *checkpointpb.Checkpoint) error {
 }
 
 // secure archives all changes of a database. Its primary must still be on a timeline, unless that is 0.
-func (j *Job) secure(ctx context.Context, name string, timeline uint64) error {
-	status, err := j.Find(ctx, name)
+func (a Archives) secure(ctx context.Context, name string, timeline uint64) error {
+	status, err := a.job.Find(ctx, name)
 	if err != nil {
 		return err
 	}
-	t := &target{Job: j, db: status.GetDatabase()}
+	t := &target{Job: a.job, db: status.GetDatabase()}
 	failedOver := timeline != 0 && status.With(databasepb.Role_ROLE_PRIMARY).GetTimeline() != timeline
 	if failedOver || !isUnbroken(t.db.GetBackups(), status) {
 		return errs.New(errs.Conflict, `it has no backup since its last failure or failover: see "waypoint database status"`)
 	}
-	if err := j.flush(ctx, status); err != nil || t.db.GetSpec().Location() != "" {
+	if err := a.flush(ctx, status); err != nil || t.db.GetSpec().Location() != "" {
 		return err
 	}
 	return t.mirror(ctx, status)
@@ -181,9 +185,9 @@ func (j *Job) secure(ctx context.Context, name string, timeline uint64) error {
 
 // flush waits until the archive has all changes. The second action notices those that were dropped while the store was
 // away.
-func (j *Job) flush(ctx context.Context, status *databasepb.Status) error {
+func (a Archives) flush(ctx context.Context, status *databasepb.Status) error {
 	for _, action := range []string{database.ActionFlush, database.ActionArchiving} {
-		if err := j.demand(ctx, status, action); err != nil {
+		if err := a.job.demand(ctx, status, action); err != nil {
 			return fmt.Errorf("archive its newest changes: %w", err)
 		}
 	}
