@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -45,7 +46,8 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 				return nil, errs.New(errs.AlreadyExists,
 					"project %q has a database named %q: give the app another name", c.GetName(), name)
 			}
-			row.Apps = append(row.Apps, &projectpb.App{Name: name, CreatedAt: o.now})
+			app := &projectpb.App{Name: name, CreatedAt: o.now, CurrentDefaults: o.active(nodeVersion6)}
+			row.Apps = append(row.Apps, app)
 		}
 	}
 	if len(row.GetApps()) > max(maxApps, len(old.GetApps())) && o.active(nodeVersion2) {
@@ -90,6 +92,21 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	result := done(c.GetName())
 	result.Version = row.GetVersion()
 	return result, nil
+}
+
+// keepLegacyDefaults makes an app a legacy app if its new deployment is from a runner before release 0.4, which names
+// no file format. Otherwise the app would change when that runner is upgraded.
+func keepLegacyDefaults(o *op, d *deploymentpb.Deployment) {
+	project := o.Project(d.GetApp().GetProject())
+	i := slices.IndexFunc(project.GetApps(), func(app *projectpb.App) bool {
+		return app.GetName() == d.GetApp().GetApp() && app.GetCurrentDefaults()
+	})
+	if i < 0 || d.GetFileFormat() != deploymentpb.FileFormat_FILE_FORMAT_UNSPECIFIED {
+		return
+	}
+	row := proto.CloneOf(project)
+	row.Apps[i].CurrentDefaults = false
+	state.Put(o.WriteTx, row)
 }
 
 // checkProjectVersion refuses a command that is meant for another version of the project, which may be nil.

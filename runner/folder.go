@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/runnerpb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
 	"waypoint/internal/allowance"
@@ -20,6 +21,7 @@ import (
 	"waypoint/internal/upload/folder"
 	"waypoint/runner/confine"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/runner/projectfile/eval"
 )
 
@@ -75,9 +77,15 @@ func (f *projectFolder) load(
 		options.Preview = known.GetPreview().GetNumber()
 		options.Sources = known.GetIsolation().GetSources()
 		options.AsSource = known.GetFork().GetIsRehearsal()
+		options.Legacy = legacyOf(known)
 		options.Withheld = confine.Withheld(known)
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)
+}
+
+// legacyOf returns the legacy apps of a job's project.
+func legacyOf(known *runnerpb.Registration) compose.Legacy {
+	return compose.Legacy{All: !known.GetRecordsDefaults(), Apps: known.GetLegacyApps()}
 }
 
 // options returns the options with which a job reads the folder, without a provider.

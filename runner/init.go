@@ -42,6 +42,7 @@ func (s initStage) run(ctx context.Context) error {
 func (s initStage) check() (string, error) {
 	p := s.pipeline
 	options := p.folder.options(p.spec, p.attempt.stored, p.keepsDirectories())
+	options.Legacy = legacyOf(p.attempt.registration)
 	options.Placeholders = true
 	var err error
 	p.project, err = projectfile.LoadProject(projectfile.In(p.folder.path, options), options)

@@ -1110,16 +1110,20 @@ func (x *Image) GetExposedPort() uint32 {
 // Service says how the instances of a deployment are reached and when they are
 // ready. It is what the project file says in "url" and "health".
 type Service struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Port          uint32                 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`                                    // of the app; 0: the entrypoint chooses a free one and sets PORT
-	Worker        bool                   `protobuf:"varint,2,opt,name=worker,proto3" json:"worker,omitempty"`                                // the app opens no port
-	NoHostname    bool                   `protobuf:"varint,3,opt,name=no_hostname,json=noHostname,proto3" json:"no_hostname,omitempty"`      // the app gets no hostname
-	Private       bool                   `protobuf:"varint,4,opt,name=private,proto3" json:"private,omitempty"`                              // the deployment's own URL needs a ticket
-	Health        *HealthCheck           `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`                                 // unset: an instance is ready when its port accepts connections
-	StartTimeout  *durationpb.Duration   `protobuf:"bytes,6,opt,name=start_timeout,json=startTimeout,proto3" json:"start_timeout,omitempty"` // an instance must be ready within it
-	OwnAddress    bool                   `protobuf:"varint,7,opt,name=own_address,json=ownAddress,proto3" json:"own_address,omitempty"`      // visitors reach the app at its instance's own address, and not through loopback
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Port         uint32                 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`                                    // of the app; 0: the entrypoint chooses a free one and sets PORT
+	Worker       bool                   `protobuf:"varint,2,opt,name=worker,proto3" json:"worker,omitempty"`                                // the app opens no port
+	NoHostname   bool                   `protobuf:"varint,3,opt,name=no_hostname,json=noHostname,proto3" json:"no_hostname,omitempty"`      // the app gets no hostname
+	Private      bool                   `protobuf:"varint,4,opt,name=private,proto3" json:"private,omitempty"`                              // the deployment's own URL needs a ticket
+	Health       *HealthCheck           `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`                                 // unset: an instance is ready when its port accepts connections
+	StartTimeout *durationpb.Duration   `protobuf:"bytes,6,opt,name=start_timeout,json=startTimeout,proto3" json:"start_timeout,omitempty"` // an instance must be ready within it
+	OwnAddress   bool                   `protobuf:"varint,7,opt,name=own_address,json=ownAddress,proto3" json:"own_address,omitempty"`      // visitors reach the app at its instance's own address, and not through loopback
+	// image_health makes the runner set health to the HEALTHCHECK of the image. It has only the durations that replace
+	// those of the image.
+	ImageHealth      *HealthCheck `protobuf:"bytes,800,opt,name=image_health,json=imageHealth,proto3" json:"image_health,omitempty"`
+	MaxEarlyFailures uint32       `protobuf:"varint,801,opt,name=max_early_failures,json=maxEarlyFailures,proto3" json:"max_early_failures,omitempty"` // see Deployment.early_failures; 0: no limit
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -1199,6 +1203,20 @@ func (x *Service) GetOwnAddress() bool {
 		return x.OwnAddress
 	}
 	return false
+}
+
+func (x *Service) GetImageHealth() *HealthCheck {
+	if x != nil {
+		return x.ImageHealth
+	}
+	return nil
+}
+
+func (x *Service) GetMaxEarlyFailures() uint32 {
+	if x != nil {
+		return x.MaxEarlyFailures
+	}
+	return 0
 }
 
 // HealthCheck is a check of an instance. Exactly one of http, tcp and command is set.
@@ -1328,8 +1346,11 @@ type Deployment struct {
 	// used_memory_bytes is roughly what one instance has lately used. It is recorded only if the deployment has a
 	// reservation or mounts a volume with copies. Since node version 6.
 	UsedMemoryBytes uint64 `protobuf:"varint,575,opt,name=used_memory_bytes,json=usedMemoryBytes,proto3" json:"used_memory_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// early_failures counts the short runs in a row that have failed soon after the deployment succeeded. At the limit
+	// of its service, the command is not started again. Since node version 6.
+	EarlyFailures uint32 `protobuf:"varint,800,opt,name=early_failures,json=earlyFailures,proto3" json:"early_failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1610,6 +1631,13 @@ func (x *Deployment) GetOnlyMarkedValues() bool {
 func (x *Deployment) GetUsedMemoryBytes() uint64 {
 	if x != nil {
 		return x.UsedMemoryBytes
+	}
+	return 0
+}
+
+func (x *Deployment) GetEarlyFailures() uint32 {
+	if x != nil {
+		return x.EarlyFailures
 	}
 	return 0
 }
@@ -5810,7 +5838,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"entrypoint\x12\x14\n" +
 	"\x05built\x18\x05 \x01(\tR\x05built\x12\x19\n" +
 	"\benv_port\x18\x06 \x01(\rR\aenvPort\x12!\n" +
-	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\x8b\x02\n" +
+	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\x80\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\bR\x06worker\x12\x1f\n" +
@@ -5820,7 +5848,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x06health\x18\x05 \x01(\v2 .waypoint.deployment.HealthCheckR\x06health\x12>\n" +
 	"\rstart_timeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fstartTimeout\x12\x1f\n" +
 	"\vown_address\x18\a \x01(\bR\n" +
-	"ownAddress\"\xe0\x01\n" +
+	"ownAddress\x12D\n" +
+	"\fimage_health\x18\xa0\x06 \x01(\v2 .waypoint.deployment.HealthCheckR\vimageHealth\x12-\n" +
+	"\x12max_early_failures\x18\xa1\x06 \x01(\rR\x10maxEarlyFailures\"\xe0\x01\n" +
 	"\vHealthCheck\x12\x19\n" +
 	"\x04http\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04http\x12\x10\n" +
 	"\x03tcp\x18\x02 \x01(\bR\x03tcp\x12$\n" +
@@ -5828,7 +5858,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\x94\f\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xbc\f\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5873,7 +5903,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\vfile_format\x18\xc6\x05 \x01(\x0e2\x1f.waypoint.deployment.FileFormatR\n" +
 	"fileFormat\x12-\n" +
 	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\x12+\n" +
-	"\x11used_memory_bytes\x18\xbf\x04 \x01(\x04R\x0fusedMemoryBytes\"s\n" +
+	"\x11used_memory_bytes\x18\xbf\x04 \x01(\x04R\x0fusedMemoryBytes\x12&\n" +
+	"\x0eearly_failures\x18\xa0\x06 \x01(\rR\rearlyFailures\"s\n" +
 	"\tSleepSpec\x12-\n" +
 	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
 	"\x05after\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05after\x12\x1a\n" +
@@ -6453,167 +6484,168 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	73,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
 	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
 	75,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	75,  // 14: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	75,  // 15: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	72,  // 16: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	9,   // 17: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
-	0,   // 18: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	73,  // 19: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 20: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	73,  // 21: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	15,  // 22: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	24,  // 23: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	23,  // 24: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	21,  // 25: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	74,  // 26: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	74,  // 27: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	38,  // 28: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	3,   // 29: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	20,  // 30: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	73,  // 31: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	18,  // 32: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	19,  // 33: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	1,   // 34: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	75,  // 35: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 36: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	73,  // 37: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	72,  // 38: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	21,  // 39: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 40: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	72,  // 41: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 42: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	75,  // 43: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	75,  // 44: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	25,  // 45: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	73,  // 46: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 47: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	72,  // 48: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 49: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 50: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	73,  // 51: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 52: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	74,  // 53: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	72,  // 54: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 55: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	76,  // 56: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	73,  // 57: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	73,  // 58: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	73,  // 59: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	73,  // 60: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	29,  // 61: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 62: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	73,  // 63: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	28,  // 64: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	25,  // 65: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	73,  // 66: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	73,  // 67: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	72,  // 68: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 69: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 70: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 71: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 72: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 73: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 74: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 75: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	72,  // 76: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 77: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	72,  // 78: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 79: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	72,  // 80: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 81: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 82: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	24,  // 83: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	23,  // 84: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	38,  // 85: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	21,  // 86: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 87: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	18,  // 88: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 89: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	17,  // 90: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 91: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 92: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 93: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 94: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	17,  // 95: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 96: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 97: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	72,  // 98: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	17,  // 99: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	72,  // 100: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 101: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 102: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 103: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 104: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	72,  // 105: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	26,  // 106: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	72,  // 107: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	27,  // 108: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	72,  // 109: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	72,  // 110: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 111: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	17,  // 112: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	26,  // 113: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	17,  // 114: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	59,  // 115: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	25,  // 116: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	22,  // 117: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	73,  // 118: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	73,  // 119: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	58,  // 120: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	65,  // 121: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	63,  // 122: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	61,  // 123: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	62,  // 124: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 125: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	73,  // 126: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	72,  // 127: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	73,  // 128: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	64,  // 129: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	64,  // 130: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	72,  // 131: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	72,  // 132: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 133: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 134: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 135: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	30,  // 136: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	32,  // 137: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	34,  // 138: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	36,  // 139: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	39,  // 140: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	41,  // 141: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	43,  // 142: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	45,  // 143: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	47,  // 144: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	49,  // 145: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	51,  // 146: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	53,  // 147: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	55,  // 148: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	57,  // 149: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	70,  // 150: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	68,  // 151: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	66,  // 152: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	31,  // 153: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	33,  // 154: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	35,  // 155: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	37,  // 156: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	40,  // 157: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	42,  // 158: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	44,  // 159: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	46,  // 160: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	48,  // 161: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	50,  // 162: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	52,  // 163: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	54,  // 164: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	56,  // 165: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	60,  // 166: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	71,  // 167: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	69,  // 168: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	67,  // 169: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	153, // [153:170] is the sub-list for method output_type
-	136, // [136:153] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	16,  // 14: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
+	75,  // 15: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	75,  // 16: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	72,  // 17: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	9,   // 18: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	0,   // 19: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
+	73,  // 20: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 21: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	73,  // 22: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	15,  // 23: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	24,  // 24: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	23,  // 25: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	21,  // 26: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	74,  // 27: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	74,  // 28: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	38,  // 29: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	3,   // 30: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	20,  // 31: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	73,  // 32: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	18,  // 33: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	19,  // 34: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	1,   // 35: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
+	75,  // 36: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 37: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	73,  // 38: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	72,  // 39: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	21,  // 40: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 41: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	72,  // 42: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 43: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	75,  // 44: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	75,  // 45: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	25,  // 46: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	73,  // 47: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 48: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	72,  // 49: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 50: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 51: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	73,  // 52: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 53: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	74,  // 54: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	72,  // 55: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 56: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	76,  // 57: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	73,  // 58: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	73,  // 59: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	73,  // 60: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	73,  // 61: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	29,  // 62: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 63: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	73,  // 64: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	28,  // 65: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	25,  // 66: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	73,  // 67: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	73,  // 68: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	72,  // 69: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 70: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 71: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 72: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 73: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 74: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 75: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 76: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	72,  // 77: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 78: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	72,  // 79: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 80: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	72,  // 81: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 82: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 83: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	24,  // 84: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	23,  // 85: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	38,  // 86: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	21,  // 87: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 88: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	18,  // 89: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 90: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	17,  // 91: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 92: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 93: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 94: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 95: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	17,  // 96: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 97: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 98: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	72,  // 99: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	17,  // 100: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	72,  // 101: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 102: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 103: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 104: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 105: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	72,  // 106: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	26,  // 107: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	72,  // 108: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	27,  // 109: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	72,  // 110: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	72,  // 111: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 112: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	17,  // 113: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	26,  // 114: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	17,  // 115: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	59,  // 116: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	25,  // 117: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	22,  // 118: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	73,  // 119: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	73,  // 120: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	58,  // 121: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	65,  // 122: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	63,  // 123: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	61,  // 124: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	62,  // 125: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 126: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	73,  // 127: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	72,  // 128: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	73,  // 129: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	64,  // 130: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	64,  // 131: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	72,  // 132: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	72,  // 133: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 134: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 135: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 136: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 137: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	32,  // 138: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	34,  // 139: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	36,  // 140: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	39,  // 141: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	41,  // 142: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	43,  // 143: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	45,  // 144: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	47,  // 145: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	49,  // 146: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	51,  // 147: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	53,  // 148: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	55,  // 149: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	57,  // 150: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	70,  // 151: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	68,  // 152: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	66,  // 153: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	31,  // 154: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	33,  // 155: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	35,  // 156: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	37,  // 157: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	40,  // 158: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	42,  // 159: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	44,  // 160: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	46,  // 161: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	48,  // 162: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	50,  // 163: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	52,  // 164: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	54,  // 165: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	56,  // 166: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	60,  // 167: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	71,  // 168: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	69,  // 169: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	67,  // 170: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	154, // [154:171] is the sub-list for method output_type
+	137, // [137:154] is the sub-list for method input_type
+	137, // [137:137] is the sub-list for extension type_name
+	137, // [137:137] is the sub-list for extension extendee
+	0,   // [0:137] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }

@@ -788,13 +788,16 @@ func (x *Variable) GetPreviews() bool {
 
 // App is one application of a project.
 type App struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	ConfigPolicy  *configpb.Policy       `protobuf:"bytes,3,opt,name=config_policy,json=configPolicy,proto3" json:"config_policy,omitempty"` // unset: the default
-	Previews      []string               `protobuf:"bytes,450,rep,name=previews,proto3" json:"previews,omitempty"`                           // if only previews have the app, their workspaces, sorted; since node version 5
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	CreatedAt    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	ConfigPolicy *configpb.Policy       `protobuf:"bytes,3,opt,name=config_policy,json=configPolicy,proto3" json:"config_policy,omitempty"` // unset: the default
+	Previews     []string               `protobuf:"bytes,450,rep,name=previews,proto3" json:"previews,omitempty"`                           // if only previews have the app, their workspaces, sorted; since node version 5
+	// current_defaults is false for a legacy app, whose Compose files keep the meaning that release 0.3 gave them. Such an
+	// app was registered before node version 6, or a runner before release 0.4 has deployed it.
+	CurrentDefaults bool `protobuf:"varint,800,opt,name=current_defaults,json=currentDefaults,proto3" json:"current_defaults,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *App) Reset() {
@@ -853,6 +856,13 @@ func (x *App) GetPreviews() []string {
 		return x.Previews
 	}
 	return nil
+}
+
+func (x *App) GetCurrentDefaults() bool {
+	if x != nil {
+		return x.CurrentDefaults
+	}
+	return false
 }
 
 // Predecessor is what the cluster remembers of the destroyed projects of one name, so that a new project of that name
@@ -2822,13 +2832,14 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +
 	"\n" +
 	"updated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x1a\n" +
-	"\bpreviews\x18\x04 \x01(\bR\bpreviews\"\xaf\x01\n" +
+	"\bpreviews\x18\x04 \x01(\bR\bpreviews\"\xdb\x01\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
 	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12<\n" +
 	"\rconfig_policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\fconfigPolicy\x12\x1b\n" +
-	"\bpreviews\x18\xc2\x03 \x03(\tR\bpreviews\"\xb0\x04\n" +
+	"\bpreviews\x18\xc2\x03 \x03(\tR\bpreviews\x12*\n" +
+	"\x10current_defaults\x18\xa0\x06 \x01(\bR\x0fcurrentDefaults\"\xb0\x04\n" +
 	"\vPredecessor\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +

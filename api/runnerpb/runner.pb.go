@@ -2008,6 +2008,8 @@ type Registration struct {
 	ConfiguresPreviews  bool                   `protobuf:"varint,440,opt,name=configures_previews,json=configuresPreviews,proto3" json:"configures_previews,omitempty"`    // the job's project file is the one whose "preview" block counts
 	Previews            *previewpb.Settings    `protobuf:"bytes,441,opt,name=previews,proto3" json:"previews,omitempty"`                                                   // of the project
 	Fork                *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                           // unset: the job's workspace is no fork
+	RecordsDefaults     bool                   `protobuf:"varint,800,opt,name=records_defaults,json=recordsDefaults,proto3" json:"records_defaults,omitempty"`             // false: some server has a release before 0.4, so all apps are legacy apps
+	LegacyApps          []string               `protobuf:"bytes,801,rep,name=legacy_apps,json=legacyApps,proto3" json:"legacy_apps,omitempty"`                             // see waypoint.project.App.current_defaults
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -2213,6 +2215,20 @@ func (x *Registration) GetPreviews() *previewpb.Settings {
 func (x *Registration) GetFork() *projectpb.Fork {
 	if x != nil {
 		return x.Fork
+	}
+	return nil
+}
+
+func (x *Registration) GetRecordsDefaults() bool {
+	if x != nil {
+		return x.RecordsDefaults
+	}
+	return false
+}
+
+func (x *Registration) GetLegacyApps() []string {
+	if x != nil {
+		return x.LegacyApps
 	}
 	return nil
 }
@@ -2760,7 +2776,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\t\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2790,7 +2806,10 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +
 	"\x13configures_previews\x18\xb8\x03 \x01(\bR\x12configuresPreviews\x127\n" +
 	"\bpreviews\x18\xb9\x03 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12+\n" +
-	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"\x9e\x01\n" +
+	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\x12*\n" +
+	"\x10records_defaults\x18\xa0\x06 \x01(\bR\x0frecordsDefaults\x12 \n" +
+	"\vlegacy_apps\x18\xa1\x06 \x03(\tR\n" +
+	"legacyApps\"\x9e\x01\n" +
 	"\tIsolation\x12\x18\n" +
 	"\asources\x18\x01 \x03(\tR\asources\x12)\n" +
 	"\x10source_variables\x18\x02 \x03(\tR\x0fsourceVariables\x12'\n" +

@@ -171,6 +171,7 @@ func (l *loader) readCompose() ([]byte, error) {
 
 		KeepsDirectories: original.KeepsDirectories,
 		RunsWithoutURL:   runsWithoutURL,
+		Legacy:           original.Legacy,
 	})
 	if err != nil {
 		return nil, err

@@ -267,6 +267,8 @@ type Options struct {
 	// RunsWithoutURL reports whether an app has been released without a URL. Only jobs set it, and only Compose files
 	// need it: see Project.HasImpliedURL.
 	RunsWithoutURL func(app string) (bool, error)
+	// Legacy is that of compose.Options.
+	Legacy compose.Legacy
 	// Draft is evaluated in place of the file, which need not exist.
 	Draft *Draft
 }

@@ -108,6 +108,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Volumes:          project.GetVolumes(),
 		RecordsVolumes:   nodeVersion >= 3,
 		RecordsVolumeIds: nodeVersion >= 5,
+		RecordsDefaults:  nodeVersion >= 6,
 		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
 		Allowances:       project.GetAllowances(),
@@ -125,6 +126,9 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 	for _, app := range project.GetApps() {
 		if app.IsIn(workspace) {
 			known.Apps = append(known.Apps, app.GetName())
+		}
+		if app.IsIn(workspace) && !app.GetCurrentDefaults() {
+			known.LegacyApps = append(known.LegacyApps, app.GetName())
 		}
 	}
 	if known.GetPreview() != nil {

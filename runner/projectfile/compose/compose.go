@@ -54,7 +54,20 @@ type Options struct {
 	// RunsWithoutURL, if it is set, reports whether a service has been released without a URL. Labels and "expose" give
 	// such a service none, because release 0.2 ignored them and kept the service private.
 	RunsWithoutURL func(service string) (bool, error)
+	Legacy         Legacy
 }
+
+// Legacy names the services that keep the meaning that release 0.3 gave them, because it may have deployed them.
+type Legacy struct {
+	All  bool
+	Apps []string
+}
+
+// Has reports whether a service is a legacy service.
+func (l Legacy) Has(service string) bool { return l.All || slices.Contains(l.Apps, service) }
+
+// Any reports whether the project has a legacy service.
+func (l Legacy) Any() bool { return l.All || len(l.Apps) > 0 }
 
 // Position is a place in a Compose file. Line is 0 for the whole file.
 type Position struct {
