@@ -31,20 +31,22 @@ type Operation int32
 
 const (
 	Operation_OPERATION_UNSPECIFIED       Operation = 0
-	Operation_OPERATION_NOOP              Operation = 1  // runs through the queue and does nothing
-	Operation_OPERATION_BUILD             Operation = 2  // build and push
-	Operation_OPERATION_DEPLOY            Operation = 3  // deploy the newest artifact, or the one named
-	Operation_OPERATION_RELEASE           Operation = 4  // release the newest deployment, or the one named
-	Operation_OPERATION_UP                Operation = 5  // build, push, deploy, release, prune
-	Operation_OPERATION_DESTROY           Operation = 6  // destroy the deployments named, or all of the app in the workspace
-	Operation_OPERATION_ROLLBACK          Operation = 7  // release the deployment named, or the one that was released before the serving one; needs no project file
-	Operation_OPERATION_RESTORE           Operation = 8  // start the instances of the deployments named that their host has lost
-	Operation_OPERATION_SCALE             Operation = 9  // change the number of instances of the deployment named
-	Operation_OPERATION_SWARM             Operation = 10 // put the Docker engine of the runner named into the cluster's swarm; without a project
-	Operation_OPERATION_VOLUME_BACKUP     Operation = 11 // back up the volume named, on its machine
-	Operation_OPERATION_VOLUME_TEST       Operation = 12 // restore its newest backup into a scratch volume and check that
-	Operation_OPERATION_VOLUME_RESTORE    Operation = 13 // replace its files by those of a backup, on the runner's machine; without an app
-	Operation_OPERATION_DATABASE_RESTORE  Operation = 15 // create a database from the backups of another one
+	Operation_OPERATION_NOOP              Operation = 1   // runs through the queue and does nothing
+	Operation_OPERATION_BUILD             Operation = 2   // build and push
+	Operation_OPERATION_DEPLOY            Operation = 3   // deploy the newest artifact, or the one named
+	Operation_OPERATION_RELEASE           Operation = 4   // release the newest deployment, or the one named
+	Operation_OPERATION_UP                Operation = 5   // build, push, deploy, release, prune
+	Operation_OPERATION_DESTROY           Operation = 6   // destroy the deployments named, or all of the app in the workspace
+	Operation_OPERATION_ROLLBACK          Operation = 7   // release the deployment named, or the one that was released before the serving one; needs no project file
+	Operation_OPERATION_RESTORE           Operation = 8   // start the instances of the deployments named that their host has lost
+	Operation_OPERATION_SCALE             Operation = 9   // change the number of instances of the deployment named
+	Operation_OPERATION_SWARM             Operation = 10  // put the Docker engine of the runner named into the cluster's swarm; without a project
+	Operation_OPERATION_VOLUME_BACKUP     Operation = 11  // back up the volume named, on its machine
+	Operation_OPERATION_VOLUME_TEST       Operation = 12  // restore its newest backup into a scratch volume and check that
+	Operation_OPERATION_VOLUME_RESTORE    Operation = 13  // replace its files by those of a backup, on the runner's machine; without an app
+	Operation_OPERATION_VOLUME_FILES      Operation = 810 // let a user list, read or write its files while its apps run; since node version 6
+	Operation_OPERATION_VOLUME_REPLACE    Operation = 811 // replace its files by those that a user sends; since node version 6
+	Operation_OPERATION_DATABASE_RESTORE  Operation = 15  // create a database from the backups of another one
 	Operation_OPERATION_DATABASE_DESTROY  Operation = 16
 	Operation_OPERATION_DATABASE_REPLACE  Operation = 230 // put another database in the place of one
 	Operation_OPERATION_DATABASE_REPAIR   Operation = 260 // give a database a member on each machine that should have one; needs no project file
@@ -80,6 +82,8 @@ var (
 		11:  "OPERATION_VOLUME_BACKUP",
 		12:  "OPERATION_VOLUME_TEST",
 		13:  "OPERATION_VOLUME_RESTORE",
+		810: "OPERATION_VOLUME_FILES",
+		811: "OPERATION_VOLUME_REPLACE",
 		15:  "OPERATION_DATABASE_RESTORE",
 		16:  "OPERATION_DATABASE_DESTROY",
 		230: "OPERATION_DATABASE_REPLACE",
@@ -113,6 +117,8 @@ var (
 		"OPERATION_VOLUME_BACKUP":     11,
 		"OPERATION_VOLUME_TEST":       12,
 		"OPERATION_VOLUME_RESTORE":    13,
+		"OPERATION_VOLUME_FILES":      810,
+		"OPERATION_VOLUME_REPLACE":    811,
 		"OPERATION_DATABASE_RESTORE":  15,
 		"OPERATION_DATABASE_DESTROY":  16,
 		"OPERATION_DATABASE_REPLACE":  230,
@@ -273,6 +279,62 @@ func (StageState) EnumDescriptor() ([]byte, []int) {
 	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
 }
 
+// Each access includes those before it.
+type FilesWork_Access int32
+
+const (
+	FilesWork_ACCESS_UNSPECIFIED FilesWork_Access = 0
+	FilesWork_ACCESS_LIST        FilesWork_Access = 1
+	FilesWork_ACCESS_READ        FilesWork_Access = 2
+	FilesWork_ACCESS_WRITE       FilesWork_Access = 3
+	FilesWork_ACCESS_REPLACE     FilesWork_Access = 4 // The user writes to a spare volume, whose files then replace the volume's.
+)
+
+// Enum value maps for FilesWork_Access.
+var (
+	FilesWork_Access_name = map[int32]string{
+		0: "ACCESS_UNSPECIFIED",
+		1: "ACCESS_LIST",
+		2: "ACCESS_READ",
+		3: "ACCESS_WRITE",
+		4: "ACCESS_REPLACE",
+	}
+	FilesWork_Access_value = map[string]int32{
+		"ACCESS_UNSPECIFIED": 0,
+		"ACCESS_LIST":        1,
+		"ACCESS_READ":        2,
+		"ACCESS_WRITE":       3,
+		"ACCESS_REPLACE":     4,
+	}
+)
+
+func (x FilesWork_Access) Enum() *FilesWork_Access {
+	p := new(FilesWork_Access)
+	*p = x
+	return p
+}
+
+func (x FilesWork_Access) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FilesWork_Access) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_jobpb_job_proto_enumTypes[3].Descriptor()
+}
+
+func (FilesWork_Access) Type() protoreflect.EnumType {
+	return &file_api_jobpb_job_proto_enumTypes[3]
+}
+
+func (x FilesWork_Access) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FilesWork_Access.Descriptor instead.
+func (FilesWork_Access) EnumDescriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+}
+
 // Step is what a part of a restore does for its volume.
 type CheckpointWork_Step int32
 
@@ -310,11 +372,11 @@ func (x CheckpointWork_Step) String() string {
 }
 
 func (CheckpointWork_Step) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_jobpb_job_proto_enumTypes[3].Descriptor()
+	return file_api_jobpb_job_proto_enumTypes[4].Descriptor()
 }
 
 func (CheckpointWork_Step) Type() protoreflect.EnumType {
-	return &file_api_jobpb_job_proto_enumTypes[3]
+	return &file_api_jobpb_job_proto_enumTypes[4]
 }
 
 func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
@@ -323,7 +385,7 @@ func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CheckpointWork_Step.Descriptor instead.
 func (CheckpointWork_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3, 0}
 }
 
 type MachineWork_Action int32
@@ -365,11 +427,11 @@ func (x MachineWork_Action) String() string {
 }
 
 func (MachineWork_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_jobpb_job_proto_enumTypes[4].Descriptor()
+	return file_api_jobpb_job_proto_enumTypes[5].Descriptor()
 }
 
 func (MachineWork_Action) Type() protoreflect.EnumType {
-	return &file_api_jobpb_job_proto_enumTypes[4]
+	return &file_api_jobpb_job_proto_enumTypes[5]
 }
 
 func (x MachineWork_Action) Number() protoreflect.EnumNumber {
@@ -378,7 +440,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -491,6 +553,7 @@ type Spec struct {
 	Rehearsal     bool            `protobuf:"varint,760,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
 	Fork          *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
 	Checkpoint    *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Files         *FilesWork      `protobuf:"bytes,810,opt,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -805,6 +868,68 @@ func (x *Spec) GetCheckpoint() *CheckpointWork {
 	return nil
 }
 
+func (x *Spec) GetFiles() *FilesWork {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+// FilesWork says what a user may do with the files of a job's volume, through waypoint.volume.VolumeService.OpenFiles.
+// With the job's backup_at, these are the files of the last snapshot or backup until then.
+type FilesWork struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Access FilesWork_Access       `protobuf:"varint,1,opt,name=access,proto3,enum=waypoint.job.FilesWork_Access" json:"access,omitempty"`
+	// path is the file or directory in the volume that the job is about. Empty means the whole volume.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FilesWork) Reset() {
+	*x = FilesWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FilesWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FilesWork) ProtoMessage() {}
+
+func (x *FilesWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FilesWork.ProtoReflect.Descriptor instead.
+func (*FilesWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FilesWork) GetAccess() FilesWork_Access {
+	if x != nil {
+		return x.Access
+	}
+	return FilesWork_ACCESS_UNSPECIFIED
+}
+
+func (x *FilesWork) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 // CheckpointWork names the checkpoint that a job restores, or that a part of a job works on.
 type CheckpointWork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -829,7 +954,7 @@ type CheckpointWork struct {
 
 func (x *CheckpointWork) Reset() {
 	*x = CheckpointWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +966,7 @@ func (x *CheckpointWork) String() string {
 func (*CheckpointWork) ProtoMessage() {}
 
 func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +979,7 @@ func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointWork.ProtoReflect.Descriptor instead.
 func (*CheckpointWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CheckpointWork) GetId() string {
@@ -924,7 +1049,7 @@ type ForkWork struct {
 
 func (x *ForkWork) Reset() {
 	*x = ForkWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +1061,7 @@ func (x *ForkWork) String() string {
 func (*ForkWork) ProtoMessage() {}
 
 func (x *ForkWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +1074,7 @@ func (x *ForkWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
 func (*ForkWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ForkWork) GetFrom() string {
@@ -981,7 +1106,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1118,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1131,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -1053,7 +1178,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1190,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1203,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -1143,7 +1268,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1280,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1293,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Lost) GetJobId() string {
@@ -1208,7 +1333,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1345,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1358,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Stage) GetName() string {
@@ -1316,7 +1441,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1453,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1466,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Job) GetId() string {
@@ -1523,7 +1648,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1660,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1673,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Report) GetFiles() []string {
@@ -1629,7 +1754,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1641,7 +1766,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +1779,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Input) GetName() string {
@@ -1711,7 +1836,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1848,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1861,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1766,7 +1891,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1903,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1916,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Output) GetJobId() string {
@@ -1833,7 +1958,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1970,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1983,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -1891,7 +2016,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2028,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2041,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -1935,7 +2060,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2072,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2085,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1979,7 +2104,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2116,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2129,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -2028,7 +2153,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2165,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2178,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2108,7 +2233,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2245,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2258,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -2161,7 +2286,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2298,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2311,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -2225,7 +2350,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2362,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2375,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -2298,7 +2423,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2435,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2448,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2349,7 +2474,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2486,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2499,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -2395,7 +2520,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe7\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x0e\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2446,13 +2571,23 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x12=\n" +
 	"\n" +
 	"checkpoint\x18\xd8\x04 \x01(\v2\x1c.waypoint.job.CheckpointWorkR\n" +
-	"checkpoint\x1a<\n" +
+	"checkpoint\x12.\n" +
+	"\x05files\x18\xaa\x06 \x01(\v2\x17.waypoint.job.FilesWorkR\x05files\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xdf\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc8\x01\n" +
+	"\tFilesWork\x126\n" +
+	"\x06access\x18\x01 \x01(\x0e2\x1e.waypoint.job.FilesWork.AccessR\x06access\x12\x19\n" +
+	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"h\n" +
+	"\x06Access\x12\x16\n" +
+	"\x12ACCESS_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vACCESS_LIST\x10\x01\x12\x0f\n" +
+	"\vACCESS_READ\x10\x02\x12\x10\n" +
+	"\fACCESS_WRITE\x10\x03\x12\x12\n" +
+	"\x0eACCESS_REPLACE\x10\x04\"\xdf\x02\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -2604,7 +2739,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xc8\x06\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x84\a\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2620,7 +2755,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x12\x1b\n" +
 	"\x17OPERATION_VOLUME_BACKUP\x10\v\x12\x19\n" +
 	"\x15OPERATION_VOLUME_TEST\x10\f\x12\x1c\n" +
-	"\x18OPERATION_VOLUME_RESTORE\x10\r\x12\x1e\n" +
+	"\x18OPERATION_VOLUME_RESTORE\x10\r\x12\x1b\n" +
+	"\x16OPERATION_VOLUME_FILES\x10\xaa\x06\x12\x1d\n" +
+	"\x18OPERATION_VOLUME_REPLACE\x10\xab\x06\x12\x1e\n" +
 	"\x1aOPERATION_DATABASE_RESTORE\x10\x0f\x12\x1e\n" +
 	"\x1aOPERATION_DATABASE_DESTROY\x10\x10\x12\x1f\n" +
 	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
@@ -2678,99 +2815,103 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 	return file_api_jobpb_job_proto_rawDescData
 }
 
-var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
 	(StageState)(0),               // 2: waypoint.job.StageState
-	(CheckpointWork_Step)(0),      // 3: waypoint.job.CheckpointWork.Step
-	(MachineWork_Action)(0),       // 4: waypoint.job.MachineWork.Action
-	(*Target)(nil),                // 5: waypoint.job.Target
-	(*Spec)(nil),                  // 6: waypoint.job.Spec
-	(*CheckpointWork)(nil),        // 7: waypoint.job.CheckpointWork
-	(*ForkWork)(nil),              // 8: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 9: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 10: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 11: waypoint.job.Lost
-	(*Stage)(nil),                 // 12: waypoint.job.Stage
-	(*Job)(nil),                   // 13: waypoint.job.Job
-	(*Report)(nil),                // 14: waypoint.job.Report
-	(*Input)(nil),                 // 15: waypoint.job.Input
-	(*Credential)(nil),            // 16: waypoint.job.Credential
-	(*Output)(nil),                // 17: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 18: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 19: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 20: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 21: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 22: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 23: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 24: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 25: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 26: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 27: waypoint.job.CancelResponse
-	nil,                           // 28: waypoint.job.Target.LabelsEntry
-	nil,                           // 29: waypoint.job.Spec.VariablesEntry
-	nil,                           // 30: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 31: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 33: waypoint.deployment.Fence
-	(*actorpb.Actor)(nil),         // 34: waypoint.actor.Actor
+	(FilesWork_Access)(0),         // 3: waypoint.job.FilesWork.Access
+	(CheckpointWork_Step)(0),      // 4: waypoint.job.CheckpointWork.Step
+	(MachineWork_Action)(0),       // 5: waypoint.job.MachineWork.Action
+	(*Target)(nil),                // 6: waypoint.job.Target
+	(*Spec)(nil),                  // 7: waypoint.job.Spec
+	(*FilesWork)(nil),             // 8: waypoint.job.FilesWork
+	(*CheckpointWork)(nil),        // 9: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 10: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 11: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 12: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 13: waypoint.job.Lost
+	(*Stage)(nil),                 // 14: waypoint.job.Stage
+	(*Job)(nil),                   // 15: waypoint.job.Job
+	(*Report)(nil),                // 16: waypoint.job.Report
+	(*Input)(nil),                 // 17: waypoint.job.Input
+	(*Credential)(nil),            // 18: waypoint.job.Credential
+	(*Output)(nil),                // 19: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 20: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 21: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 22: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 23: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 24: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 25: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 26: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 27: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 28: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 29: waypoint.job.CancelResponse
+	nil,                           // 30: waypoint.job.Target.LabelsEntry
+	nil,                           // 31: waypoint.job.Spec.VariablesEntry
+	nil,                           // 32: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 33: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 35: waypoint.deployment.Fence
+	(*actorpb.Actor)(nil),         // 36: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	28, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	30, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
-	5,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	29, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	31, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	30, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	11, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	32, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	10, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	33, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	9,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	8,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	7,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
-	3,  // 13: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	32, // 14: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	4,  // 15: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	32, // 16: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 17: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	32, // 18: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	32, // 19: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	6,  // 20: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 21: waypoint.job.Job.state:type_name -> waypoint.job.State
-	12, // 22: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	32, // 23: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	32, // 24: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	32, // 25: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	16, // 26: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	34, // 27: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	14, // 28: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	15, // 29: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	32, // 30: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	6,  // 31: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	13, // 32: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	13, // 33: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 34: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	13, // 35: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	13, // 36: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	13, // 37: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	18, // 38: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	20, // 39: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	22, // 40: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	24, // 41: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	26, // 42: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	19, // 43: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	21, // 44: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	23, // 45: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	25, // 46: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	27, // 47: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	43, // [43:48] is the sub-list for method output_type
-	38, // [38:43] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	6,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
+	31, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	33, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	32, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	13, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	34, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	12, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	35, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	11, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	10, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	9,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	8,  // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
+	3,  // 14: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	4,  // 15: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	34, // 16: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 17: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	34, // 18: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 19: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	34, // 20: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	34, // 21: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 22: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 23: waypoint.job.Job.state:type_name -> waypoint.job.State
+	14, // 24: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	34, // 25: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	34, // 26: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	34, // 27: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	18, // 28: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	36, // 29: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	16, // 30: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	17, // 31: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	34, // 32: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 33: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	15, // 34: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	15, // 35: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 36: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	15, // 37: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	15, // 38: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	15, // 39: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	20, // 40: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	22, // 41: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	24, // 42: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	26, // 43: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	28, // 44: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	21, // 45: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	23, // 46: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	25, // 47: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	27, // 48: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	29, // 49: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	45, // [45:50] is the sub-list for method output_type
+	40, // [40:45] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2783,8 +2924,8 @@ func file_api_jobpb_job_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   26,
+			NumEnums:      6,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

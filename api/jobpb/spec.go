@@ -38,11 +38,23 @@ func (x *Spec) NeedsAppsAwake() bool { return x.ChangesInstances() && !x.has(let
 // AboutDatabase reports whether the job works on a database, without a project file.
 func (x *Spec) AboutDatabase() bool { return x.has(aboutDatabase) }
 
-// AboutVolume reports whether the job backs up, tests or restores the volume that it names.
+// AboutVolume reports whether the job backs up, tests, restores or replaces the volume that it names.
 func (x *Spec) AboutVolume() bool { return x.has(aboutVolume) }
 
 // BesideApps reports whether the job only reads its volume, so that apps can be deployed meanwhile.
 func (x *Spec) BesideApps() bool { return x.has(aboutVolume | leavesInstances) }
+
+// ServesFiles reports whether the job waits for a user who lists, reads or writes the files of its volume.
+func (x *Spec) ServesFiles() bool { return x.has(servesFiles) }
+
+// ServesFilesBesideApps reports whether the job serves files, and neither waits for other jobs nor keeps them waiting.
+func (x *Spec) ServesFilesBesideApps() bool { return x.has(servesFiles | sharesWorkspace) }
+
+// OccupiesSlot reports whether the job counts against the slots of its runner while it runs.
+func (x *Spec) OccupiesSlot() bool { return !x.SavesCheckpoint() && !x.ServesFilesBesideApps() }
+
+// Writes reports whether the user may change files.
+func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRITE }
 
 // HasParts reports whether the job may submit parts.
 func (x *Spec) HasParts() bool { return x.has(hasParts) }
@@ -55,7 +67,7 @@ func (x *Spec) BacksUpWorkspace() bool {
 	return x.GetOperation() == Operation_OPERATION_WORKSPACE_BACKUP
 }
 
-// SavesCheckpoint reports whether the job is such a backup, or a part of one. It then occupies no slot of its runner.
+// SavesCheckpoint reports whether the job is such a backup, or a part of one.
 func (x *Spec) SavesCheckpoint() bool {
 	return x.BacksUpWorkspace() || (x.IsPart() && x.GetCheckpoint().GetSave())
 }

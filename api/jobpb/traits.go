@@ -16,6 +16,7 @@ const (
 	aboutVolume
 	hasParts
 	keepsCheckpoint
+	servesFiles
 )
 
 // operationTraits has a row for each operation. The state machine decides by these rows, so servers of different
@@ -49,6 +50,8 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_VOLUME_BACKUP:  aboutVolume | leavesInstances,
 	Operation_OPERATION_VOLUME_TEST:    aboutVolume | leavesInstances,
 	Operation_OPERATION_VOLUME_RESTORE: aboutVolume,
+	Operation_OPERATION_VOLUME_REPLACE: aboutVolume | servesFiles,
+	Operation_OPERATION_VOLUME_FILES:   servesFiles | leavesInstances | sharesWorkspace | needsNoSlot,
 	// Apps are down until their volumes are placed, so this job waits for no other.
 	Operation_OPERATION_VOLUME_PLACE: leavesInstances | sharesWorkspace | needsNoSlot,
 

@@ -1720,6 +1720,7 @@ type Keep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ticket        string                 `protobuf:"bytes,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"` // name of its folder
+	Fence         *deploymentpb.Fence    `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`           // instead of repository: the attempt that is to call AcceptFiles
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1766,6 +1767,13 @@ func (x *Keep) GetRepository() string {
 		return x.Repository
 	}
 	return ""
+}
+
+func (x *Keep) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
 }
 
 type Welcome struct {
@@ -2751,12 +2759,13 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x04pong\x18\a \x01(\bH\x00R\x04pong\x12+\n" +
 	"\x04keep\x18\b \x01(\v2\x15.waypoint.runner.KeepH\x00R\x04keep\x12#\n" +
 	"\freport_disks\x18\x14 \x01(\bH\x00R\vreportDisksB\x06\n" +
-	"\x04kind\">\n" +
+	"\x04kind\"p\n" +
 	"\x04Keep\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\tR\x06ticket\x12\x1e\n" +
 	"\n" +
 	"repository\x18\x02 \x01(\tR\n" +
-	"repository\"v\n" +
+	"repository\x120\n" +
+	"\x05fence\x18\x03 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"v\n" +
 	"\aWelcome\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12!\n" +
 	"\fserver_addrs\x18\x02 \x03(\tR\vserverAddrs\x12/\n" +
@@ -2968,41 +2977,42 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	33, // 36: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
 	34, // 37: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
 	23, // 38: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	25, // 39: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	39, // 40: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	44, // 41: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	45, // 42: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	36, // 43: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	46, // 44: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	27, // 45: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	47, // 46: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
-	48, // 47: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	49, // 48: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	50, // 49: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	29, // 50: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	51, // 51: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	28, // 52: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
-	52, // 53: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	53, // 54: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
-	54, // 55: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	30, // 56: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	39, // 57: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	39, // 58: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	39, // 59: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	39, // 60: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	10, // 61: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	6,  // 62: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	8,  // 63: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	12, // 64: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	11, // 65: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	7,  // 66: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	9,  // 67: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	22, // 68: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	65, // [65:69] is the sub-list for method output_type
-	61, // [61:65] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	39, // 39: waypoint.runner.Keep.fence:type_name -> waypoint.deployment.Fence
+	25, // 40: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	39, // 41: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	44, // 42: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	45, // 43: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	36, // 44: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	46, // 45: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	27, // 46: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	47, // 47: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	48, // 48: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	49, // 49: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	50, // 50: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	29, // 51: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	51, // 52: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	28, // 53: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
+	52, // 54: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	53, // 55: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	54, // 56: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	30, // 57: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	39, // 58: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	39, // 59: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	39, // 60: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	39, // 61: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	10, // 62: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	6,  // 63: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	8,  // 64: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	12, // 65: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	11, // 66: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	7,  // 67: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	9,  // 68: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	22, // 69: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	66, // [66:70] is the sub-list for method output_type
+	62, // [62:66] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }

@@ -21,6 +21,7 @@ import (
 	backuppb "waypoint/api/backuppb"
 	copiespb "waypoint/api/copiespb"
 	deploymentpb "waypoint/api/deploymentpb"
+	errpb "waypoint/api/errpb"
 	_ "waypoint/api/policypb"
 )
 
@@ -1394,13 +1395,18 @@ func (*ObserveResponse) Descriptor() ([]byte, []int) {
 	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{21}
 }
 
-// Chunk is a part of an HTTP connection from restic to the machine that keeps its repository.
+// Chunk is a part of an HTTP connection from restic to the machine that keeps its repository, or a message between
+// a user and a job that serves files.
 type Chunk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`             // in the first message of Connect
 	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"` // likewise, from nodes; a job gets that of its volume
 	Ticket        string                 `protobuf:"bytes,3,opt,name=ticket,proto3" json:"ticket,omitempty"`         // in the first message of Accept
 	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	JobId         string                 `protobuf:"bytes,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // in the first message of OpenFiles, and of Connect from a node that forwards that call
+	Files         []byte                 `protobuf:"bytes,6,opt,name=files,proto3" json:"files,omitempty"`              // a message of package filetree, as a block of S2
+	Note          []byte                 `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`                // from the job: text for the user
+	Outcome       *Outcome               `protobuf:"bytes,8,opt,name=outcome,proto3" json:"outcome,omitempty"`          // the job's last message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1463,11 +1469,92 @@ func (x *Chunk) GetData() []byte {
 	return nil
 }
 
+func (x *Chunk) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Chunk) GetFiles() []byte {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Chunk) GetNote() []byte {
+	if x != nil {
+		return x.Note
+	}
+	return nil
+}
+
+func (x *Chunk) GetOutcome() *Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+// Outcome says how a job that serves files has ended.
+type Outcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          errpb.Kind             `protobuf:"varint,1,opt,name=kind,proto3,enum=waypoint.err.Kind" json:"kind,omitempty"` // unset after a success
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outcome) Reset() {
+	*x = Outcome{}
+	mi := &file_api_volumepb_volume_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outcome) ProtoMessage() {}
+
+func (x *Outcome) ProtoReflect() protoreflect.Message {
+	mi := &file_api_volumepb_volume_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
+func (*Outcome) Descriptor() ([]byte, []int) {
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Outcome) GetKind() errpb.Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return errpb.Kind(0)
+}
+
+func (x *Outcome) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_api_volumepb_volume_proto protoreflect.FileDescriptor
 
 const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/volumepb/volume.proto\x12\x0fwaypoint.volume\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
+	"\x19api/volumepb/volume.proto\x12\x0fwaypoint.volume\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
 	"\bSchedule\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12/\n" +
@@ -1567,14 +1654,21 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x127\n" +
 	"\brecorded\x18\x02 \x01(\v2\x1b.waypoint.deployment.VolumeR\brecorded\x121\n" +
 	"\x05found\x18\x03 \x01(\v2\x1b.waypoint.deployment.VolumeR\x05found\"\x11\n" +
-	"\x0fObserveResponse\"o\n" +
+	"\x0fObserveResponse\"\xf5\x01\n" +
 	"\x05Chunk\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1e\n" +
 	"\n" +
 	"repository\x18\x02 \x01(\tR\n" +
 	"repository\x12\x16\n" +
 	"\x06ticket\x18\x03 \x01(\tR\x06ticket\x12\x1a\n" +
-	"\x04data\x18\x04 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data2\xa3\a\n" +
+	"\x04data\x18\x04 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data\x12\x15\n" +
+	"\x06job_id\x18\x05 \x01(\tR\x05jobId\x12\x1d\n" +
+	"\x05files\x18\x06 \x01(\fB\a\xf8\xe0\x18\x80\x92\xf4\x01R\x05files\x12\x1a\n" +
+	"\x04note\x18\a \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04note\x122\n" +
+	"\aoutcome\x18\b \x01(\v2\x18.waypoint.volume.OutcomeR\aoutcome\"O\n" +
+	"\aOutcome\x12&\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x12.waypoint.err.KindR\x04kind\x12\x1c\n" +
+	"\x05error\x18\x02 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\x05error2\xc3\b\n" +
 	"\rVolumeService\x12S\n" +
 	"\x04List\x12\x1c.waypoint.volume.ListRequest\x1a\x1d.waypoint.volume.ListResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -1599,7 +1693,11 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x02\x06\x05\x10\x02\x18\x01(\x04(\x010\x01\x12K\n" +
 	"\x06Accept\x12\x16.waypoint.volume.Chunk\x1a\x16.waypoint.volume.Chunk\"\r\xea\xe0\x18\t\n" +
-	"\x01\x03\x10\x02\x18\x01(\x06(\x010\x01B\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/volumepbb\x06proto3"
+	"\x01\x03\x10\x02\x18\x01(\x06(\x010\x01\x12L\n" +
+	"\tOpenFiles\x12\x16.waypoint.volume.Chunk\x1a\x16.waypoint.volume.Chunk\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x03(\x010\x01\x12P\n" +
+	"\vAcceptFiles\x12\x16.waypoint.volume.Chunk\x1a\x16.waypoint.volume.Chunk\"\r\xea\xe0\x18\t\n" +
+	"\x01\x06\x10\x02\x18\x01(\x03(\x010\x01B\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/volumepbb\x06proto3"
 
 var (
 	file_api_volumepb_volume_proto_rawDescOnce sync.Once
@@ -1613,7 +1711,7 @@ func file_api_volumepb_volume_proto_rawDescGZIP() []byte {
 	return file_api_volumepb_volume_proto_rawDescData
 }
 
-var file_api_volumepb_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_api_volumepb_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_api_volumepb_volume_proto_goTypes = []any{
 	(*Schedule)(nil),              // 0: waypoint.volume.Schedule
 	(*Backups)(nil),               // 1: waypoint.volume.Backups
@@ -1638,70 +1736,78 @@ var file_api_volumepb_volume_proto_goTypes = []any{
 	(*ObserveRequest)(nil),        // 20: waypoint.volume.ObserveRequest
 	(*ObserveResponse)(nil),       // 21: waypoint.volume.ObserveResponse
 	(*Chunk)(nil),                 // 22: waypoint.volume.Chunk
-	(*backuppb.Store)(nil),        // 23: waypoint.backup.Store
-	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
-	(*apppb.Ref)(nil),             // 25: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*backuppb.Status)(nil),       // 27: waypoint.backup.Status
-	(*deploymentpb.Volume)(nil),   // 28: waypoint.deployment.Volume
-	(*copiespb.Volume)(nil),       // 29: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),    // 30: waypoint.deployment.Fence
+	(*Outcome)(nil),               // 23: waypoint.volume.Outcome
+	(*backuppb.Store)(nil),        // 24: waypoint.backup.Store
+	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+	(*apppb.Ref)(nil),             // 26: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*backuppb.Status)(nil),       // 28: waypoint.backup.Status
+	(*deploymentpb.Volume)(nil),   // 29: waypoint.deployment.Volume
+	(*copiespb.Volume)(nil),       // 30: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),    // 31: waypoint.deployment.Fence
+	(errpb.Kind)(0),               // 32: waypoint.err.Kind
 }
 var file_api_volumepb_volume_proto_depIdxs = []int32{
-	23, // 0: waypoint.volume.Schedule.store:type_name -> waypoint.backup.Store
-	24, // 1: waypoint.volume.Schedule.every:type_name -> google.protobuf.Duration
-	24, // 2: waypoint.volume.Schedule.keep:type_name -> google.protobuf.Duration
-	25, // 3: waypoint.volume.Backups.app:type_name -> waypoint.app.Ref
+	24, // 0: waypoint.volume.Schedule.store:type_name -> waypoint.backup.Store
+	25, // 1: waypoint.volume.Schedule.every:type_name -> google.protobuf.Duration
+	25, // 2: waypoint.volume.Schedule.keep:type_name -> google.protobuf.Duration
+	26, // 3: waypoint.volume.Backups.app:type_name -> waypoint.app.Ref
 	0,  // 4: waypoint.volume.Backups.schedule:type_name -> waypoint.volume.Schedule
-	26, // 5: waypoint.volume.Backups.changed_at:type_name -> google.protobuf.Timestamp
-	27, // 6: waypoint.volume.Backups.status:type_name -> waypoint.backup.Status
+	27, // 5: waypoint.volume.Backups.changed_at:type_name -> google.protobuf.Timestamp
+	28, // 6: waypoint.volume.Backups.status:type_name -> waypoint.backup.Status
 	2,  // 7: waypoint.volume.Backups.contents:type_name -> waypoint.volume.Contents
 	3,  // 8: waypoint.volume.Backups.keepers:type_name -> waypoint.volume.Keeper
-	26, // 9: waypoint.volume.Contents.oldest_at:type_name -> google.protobuf.Timestamp
-	26, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
-	28, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
+	27, // 9: waypoint.volume.Contents.oldest_at:type_name -> google.protobuf.Timestamp
+	27, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
+	29, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
 	1,  // 12: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
-	29, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
-	25, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
+	30, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
+	26, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
 	4,  // 15: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
-	25, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
-	30, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
+	26, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
+	31, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
 	0,  // 18: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
-	23, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
-	28, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
+	24, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
+	29, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
 	1,  // 21: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
 	15, // 22: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
-	26, // 23: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
-	30, // 24: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	27, // 23: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
+	31, // 24: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
 	2,  // 25: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
 	16, // 26: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
-	28, // 27: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	28, // 28: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	5,  // 29: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 30: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 31: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 32: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 33: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	17, // 34: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	19, // 35: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	20, // 36: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	22, // 37: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	22, // 38: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	6,  // 39: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 40: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 41: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 42: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 43: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	18, // 44: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 45: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	21, // 46: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	22, // 47: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	22, // 48: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	39, // [39:49] is the sub-list for method output_type
-	29, // [29:39] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	29, // 27: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	29, // 28: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	23, // 29: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
+	32, // 30: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
+	5,  // 31: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 32: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 33: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 34: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 35: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	17, // 36: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	19, // 37: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	20, // 38: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	22, // 39: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	22, // 40: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	22, // 41: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
+	22, // 42: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
+	6,  // 43: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 44: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 45: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 46: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 47: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	18, // 48: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 49: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	21, // 50: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	22, // 51: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	22, // 52: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	22, // 53: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
+	22, // 54: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
+	43, // [43:55] is the sub-list for method output_type
+	31, // [31:43] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }
@@ -1715,7 +1821,7 @@ func file_api_volumepb_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_volumepb_volume_proto_rawDesc), len(file_api_volumepb_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,6 +32,8 @@ const (
 	VolumeService_Observe_FullMethodName     = "/waypoint.volume.VolumeService/Observe"
 	VolumeService_Connect_FullMethodName     = "/waypoint.volume.VolumeService/Connect"
 	VolumeService_Accept_FullMethodName      = "/waypoint.volume.VolumeService/Accept"
+	VolumeService_OpenFiles_FullMethodName   = "/waypoint.volume.VolumeService/OpenFiles"
+	VolumeService_AcceptFiles_FullMethodName = "/waypoint.volume.VolumeService/AcceptFiles"
 )
 
 // VolumeServiceClient is the client API for VolumeService service.
@@ -54,6 +56,11 @@ type VolumeServiceClient interface {
 	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error)
 	// Accept is the other end of Connect. A runner calls it when its home node has sent it a ticket.
 	Accept(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error)
+	// OpenFiles connects a user with a running job that serves the files of a volume. The first answer is empty. The job
+	// ends with the connection.
+	OpenFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error)
+	// AcceptFiles is the other end of OpenFiles, as Accept is that of Connect.
+	AcceptFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error)
 }
 
 type volumeServiceClient struct {
@@ -170,6 +177,32 @@ func (c *volumeServiceClient) Accept(ctx context.Context, opts ...grpc.CallOptio
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeService_AcceptClient = grpc.BidiStreamingClient[Chunk, Chunk]
 
+func (c *volumeServiceClient) OpenFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeService_ServiceDesc.Streams[2], VolumeService_OpenFiles_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Chunk, Chunk]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_OpenFilesClient = grpc.BidiStreamingClient[Chunk, Chunk]
+
+func (c *volumeServiceClient) AcceptFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Chunk, Chunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeService_ServiceDesc.Streams[3], VolumeService_AcceptFiles_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Chunk, Chunk]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_AcceptFilesClient = grpc.BidiStreamingClient[Chunk, Chunk]
+
 // VolumeServiceServer is the server API for VolumeService service.
 // All implementations must embed UnimplementedVolumeServiceServer
 // for forward compatibility.
@@ -190,6 +223,11 @@ type VolumeServiceServer interface {
 	Connect(grpc.BidiStreamingServer[Chunk, Chunk]) error
 	// Accept is the other end of Connect. A runner calls it when its home node has sent it a ticket.
 	Accept(grpc.BidiStreamingServer[Chunk, Chunk]) error
+	// OpenFiles connects a user with a running job that serves the files of a volume. The first answer is empty. The job
+	// ends with the connection.
+	OpenFiles(grpc.BidiStreamingServer[Chunk, Chunk]) error
+	// AcceptFiles is the other end of OpenFiles, as Accept is that of Connect.
+	AcceptFiles(grpc.BidiStreamingServer[Chunk, Chunk]) error
 	mustEmbedUnimplementedVolumeServiceServer()
 }
 
@@ -229,6 +267,12 @@ func (UnimplementedVolumeServiceServer) Connect(grpc.BidiStreamingServer[Chunk, 
 }
 func (UnimplementedVolumeServiceServer) Accept(grpc.BidiStreamingServer[Chunk, Chunk]) error {
 	return status.Error(codes.Unimplemented, "method Accept not implemented")
+}
+func (UnimplementedVolumeServiceServer) OpenFiles(grpc.BidiStreamingServer[Chunk, Chunk]) error {
+	return status.Error(codes.Unimplemented, "method OpenFiles not implemented")
+}
+func (UnimplementedVolumeServiceServer) AcceptFiles(grpc.BidiStreamingServer[Chunk, Chunk]) error {
+	return status.Error(codes.Unimplemented, "method AcceptFiles not implemented")
 }
 func (UnimplementedVolumeServiceServer) mustEmbedUnimplementedVolumeServiceServer() {}
 func (UnimplementedVolumeServiceServer) testEmbeddedByValue()                       {}
@@ -409,6 +453,20 @@ func _VolumeService_Accept_Handler(srv interface{}, stream grpc.ServerStream) er
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeService_AcceptServer = grpc.BidiStreamingServer[Chunk, Chunk]
 
+func _VolumeService_OpenFiles_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(VolumeServiceServer).OpenFiles(&grpc.GenericServerStream[Chunk, Chunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_OpenFilesServer = grpc.BidiStreamingServer[Chunk, Chunk]
+
+func _VolumeService_AcceptFiles_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(VolumeServiceServer).AcceptFiles(&grpc.GenericServerStream[Chunk, Chunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_AcceptFilesServer = grpc.BidiStreamingServer[Chunk, Chunk]
+
 // VolumeService_ServiceDesc is the grpc.ServiceDesc for VolumeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -459,6 +517,18 @@ var VolumeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Accept",
 			Handler:       _VolumeService_Accept_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "OpenFiles",
+			Handler:       _VolumeService_OpenFiles_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "AcceptFiles",
+			Handler:       _VolumeService_AcceptFiles_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -131,6 +131,8 @@ var admitted = map[string]string{
 	"waypoint.volume.VolumeService/Observe":     "runner job",
 	"waypoint.volume.VolumeService/Connect":     "job node",
 	"waypoint.volume.VolumeService/Accept":      "runner",
+	"waypoint.volume.VolumeService/OpenFiles":   "user",
+	"waypoint.volume.VolumeService/AcceptFiles": "job",
 
 	"waypoint.volume.WorkspaceVolumeService/ListSources":  "job",
 	"waypoint.volume.WorkspaceVolumeService/Fork":         "job",
