@@ -99,6 +99,7 @@ func (o *orphans) warn() {
 	}
 	for _, name := range o.databases {
 		o.printf("Warning: database %s is not in the project file, but it still runs. "+
+			"Checkpoints from the time when apps used it need it. "+
 			"To delete it with its data: waypoint database destroy %[1]s%s\n", name, workspaceFlag)
 	}
 }
