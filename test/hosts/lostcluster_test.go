@@ -53,12 +53,11 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 		store:        s3.ServeSeaweedFS(t, l.Listen(), cached("../seaweedfs/bin/weed")),
 		recoveryFile: filepath.Join(l.dir, "waypoint.recovery"),
 	}
-	l.Init()
 	for _, step := range []struct {
 		name string
 		run  func(*Lab)
 	}{
-		{"backups are set up", c.setUpBackups},
+		{"machines and backups are set up", c.setUp},
 		{"sites are deployed", c.deploySites},
 		{"keys are rotated", rotateKeys},
 		{"a bucket that is away stops no site", c.loseBucket},
@@ -75,14 +74,29 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 	}
 }
 
-func (c *lostCluster) setUpBackups(l *Lab) { setUpBucket(l, c.store, c.recoveryFile) }
+const bucketLocation = "s3://" + s3.Bucket + "/waypoint"
+
+func (c *lostCluster) setUp(l *Lab) {
+	runWithStoreKey(l, "machine", "init", "root@a", "root@b", "ubuntu@c", "-domain="+Domain, "-backup="+bucketLocation,
+		"-backup-endpoint="+c.store.Endpoint, "-backup-store-ca="+saveAuthority(l, c.store), "-recovery-file="+c.recoveryFile)
+}
 
 func setUpBucket(l *Lab, store *s3.Store, recoveryFile string) {
-	ca := filepath.Join(l.Home(), "store.pem")
-	must.NoError(l.t, os.WriteFile(ca, []byte(store.CA), 0o600))
-	l.show(l.Laptop("env", "AWS_ACCESS_KEY_ID="+s3.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+s3.SecretAccessKey,
-		"waypoint", "backup", "setup", "s3://"+s3.Bucket+"/waypoint",
-		"-endpoint="+store.Endpoint, "-store-ca="+ca, "-recovery-file="+recoveryFile))
+	runWithStoreKey(l, "backup", "setup", bucketLocation,
+		"-endpoint="+store.Endpoint, "-store-ca="+saveAuthority(l, store), "-recovery-file="+recoveryFile)
+}
+
+// saveAuthority returns the path of a file on the laptop with the authority of a store's certificate.
+func saveAuthority(l *Lab, store *s3.Store) string {
+	path := filepath.Join(l.Home(), "store.pem")
+	must.NoError(l.t, os.WriteFile(path, []byte(store.CA), 0o600))
+	return path
+}
+
+// runWithStoreKey runs a command of Waypoint with the key of the S3 store in its environment.
+func runWithStoreKey(l *Lab, args ...string) {
+	command := []string{"env", "AWS_ACCESS_KEY_ID=" + s3.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + s3.SecretAccessKey, "waypoint"}
+	l.show(l.Laptop(append(command, args...)...))
 }
 
 func (c *lostCluster) deploySites(l *Lab) {
