@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +46,8 @@ func initCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Create or check a project file, register the project",
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
-Compose files or the Dockerfile that are here, or else with an example app. It reports what "waypoint up" would
+Compose files, Dockerfile, Procfile, package.json or index.html that is here, or else with an example
+app. It reports what "waypoint up" would
 refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can
 run. If Compose files have a mistake, it writes nothing.
 
@@ -115,12 +115,7 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 	if opts.databases {
 		return nil, cli.Usagef("-databases needs Compose files, and this directory has none")
 	}
-	text, about := projectTemplate(env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
-	path = filepath.Join(env.Dir, projectfile.FileName)
-	if err := opts.write(env, path, text, about); err != nil {
-		return nil, err
-	}
-	return opts.checkFile(env, path)
+	return opts.writeStarter(env)
 }
 
 // checkFile checks a project file that exists.
@@ -207,16 +202,6 @@ func (opts *initFlags) write(env *cli.Env, path, text, about string) error {
 		fmt.Fprintf(env.Stdout, "Wrote %s %s\n", path, output.Escape(about))
 	}
 	return nil
-}
-
-// projectTemplate returns the text of a project file for a directory, and the end of the sentence "Wrote PATH ..."
-// that describes the file.
-func projectTemplate(dir, name string) (text, about string) {
-	if dockerfile := projectfile.FindDockerfile(dir); dockerfile != "" {
-		about = "with an app that is built from the " + dockerfile + "."
-		return projectfile.DockerTemplate(name, name, dockerfile), about
-	}
-	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
 }
 
 // projectName turns a directory's name into a valid project name.

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"waypoint/internal/ignore"
 	"waypoint/internal/statedir"
 )
 
@@ -96,19 +97,21 @@ func write(ctx context.Context, w io.Writer, r *recipe, parents []*tar.Header) e
 		}
 	}
 	own := statedir.FindOwn()
+	rules := ignore.ParseGit(strings.Join(r.Ignore, "\n"), false)
 	err := filepath.WalkDir(r.source, func(file string, entry fs.DirEntry, err error) error {
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
-		if entry.Name() == gitDir || own.Has(entry) {
+		relative, err := filepath.Rel(r.source, file)
+		if err != nil {
+			return err
+		}
+		isIgnored := relative != "." && rules.Match(filepath.ToSlash(relative), entry.IsDir()) == ignore.Ignored
+		if isIgnored || entry.Name() == gitDir || own.Has(entry) {
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
-		}
-		relative, err := filepath.Rel(r.source, file)
-		if err != nil {
-			return err
 		}
 		if relative == "." {
 			if r.program == "" {

@@ -37,6 +37,9 @@ var (
 type Body struct {
 	// Path is the program or the folder that goes into the image, relative to the app's directory.
 	Path string `hcl:"path"`
+	// Ignore lists files of the folder that are left out, as patterns of `.gitignore`. By default, only `.git` and
+	// Waypoint's own directories are left out.
+	Ignore []string `hcl:"ignore,optional"`
 	// Command is what containers of the image start. The default is the program in `path`. For a folder, the default
 	// is the command of the base image.
 	Command []string `hcl:"command,optional"`

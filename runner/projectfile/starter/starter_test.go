@@ -1,0 +1,95 @@
+package starter
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"waypoint/errs"
+	"waypoint/runner/projectfile"
+	"waypoint/test/must"
+)
+
+type files map[string]string
+
+// propose returns the proposal for some files, and the apps of its project file.
+func propose(t *testing.T, sources files) (*Project, []string, error) {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range sources {
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	project, err := For(dir, "shop")
+	if err != nil {
+		return nil, nil, err
+	}
+	path := filepath.Join(dir, projectfile.FileName)
+	must.NoError(t, os.WriteFile(path, []byte(project.Text), 0o600))
+	outline, err := projectfile.LoadOutline(path, "")
+	must.NoError(t, err)
+	return project, outline.Apps, nil
+}
+
+func TestSourcesChooseTheBuilder(t *testing.T) {
+	const (
+		server = `{"scripts": {"start": "node app.js", "build": "vite build"}}`
+		vite   = `{"scripts": {"build": "tsc && vite build"}}`
+		react  = `{"scripts": {"start": "react-scripts start", "build": "react-scripts build"}}`
+	)
+	for name, c := range map[string]struct {
+		files                        files
+		builder, dockerfile, warning string
+	}{
+		"nothing":          {files{}, "exec", "", ""},
+		"Dockerfile":       {files{"Dockerfile": "", "Procfile": "?", "index.html": ""}, "docker", "", ""},
+		"page":             {files{"index.html": ""}, "files", "", ""},
+		"page with tools":  {files{"index.html": "", "package.json": "\ufeff{}"}, "files", "", ""},
+		"page of a server": {files{"index.html": "", "package.json": server, npmLock: ""}, "pack", "", ""},
+		"server.js":        {files{"index.html": "", "package.json": "{}", "server.js": ""}, "pack", "", "lock file"},
+		"Procfile":         {files{"index.html": "", "Procfile": "web: x", ".env": ""}, "pack", "", ".env stays out"},
+		"Vite":             {files{"index.html": "", "package.json": vite, pnpmLock: ""}, "docker", "pnpm run build", ""},
+		"SvelteKit":        {files{"package.json": vite, yarnLock: ""}, "pack", "", `script "start"`},
+		"React":            {files{"package.json": react}, "docker", "/src/build /srv", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			project, _, err := propose(t, c.files)
+			must.NoError(t, err)
+			_, uses, _ := strings.Cut(project.Text, `  use "`)
+			builder, _, _ := strings.Cut(uses, `"`)
+			matches := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+			if builder != c.builder || !matches(project.Dockerfile, c.dockerfile) || !matches(strings.Join(project.Warnings, "\n"), c.warning) {
+				t.Errorf("got %+v", project)
+			}
+		})
+	}
+}
+
+func TestProcessesBecomeApps(t *testing.T) {
+	project, apps, err := propose(t, files{"Procfile": "# note\r\nMail_Worker: a\r\n\r\nrelease: b\r\nweb:c\r\nconsole: d\r\nweb: e"})
+	must.NoError(t, err)
+	if !slices.Equal(apps, []string{"web", "mail-worker"}) {
+		t.Errorf("the apps are %q", apps)
+	}
+	web, worker, _ := strings.Cut(project.Text, `app "mail-worker"`)
+	for text, isForWeb := range map[string]bool{"before_release": true, "enabled = false": false, "depends_on": false, `process_type = "web"`: true} {
+		if strings.Contains(web, text) != isForWeb || strings.Contains(worker, text) == isForWeb {
+			t.Errorf("%s is misplaced in\n%s", text, project.Text)
+		}
+	}
+}
+
+func FuzzSourcesGiveValidProjectOrMistake(f *testing.F) {
+	for _, seed := range []string{"", "web", "web:", "_: x", "1: x\n2: y\nrelease: z", `a"${b}: x`, "\xff", "null", `{"scripts": []}`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, name := range []string{"Procfile", "package.json"} {
+			_, apps, err := propose(t, files{name: text})
+			if len(apps) == 0 && !errs.Is(err, errs.Invalid) {
+				t.Errorf("%s has no apps, and the error %v", name, err)
+			}
+		}
+	})
+}
