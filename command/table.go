@@ -120,6 +120,7 @@ func appCommands() cli.Table {
 		{Name: "database repair", New: databaseRepairCommand},
 		{Name: "database switchover", New: databaseSwitchoverCommand},
 		{Name: "database import", New: databaseImportCommand},
+		{Name: "database export", New: databaseExportCommand},
 		{Name: "database destroy", New: databaseDestroyCommand},
 		group(headingRunning, "hostname", "Manage the hostnames of apps", "waypoint hostname list"),
 		{Name: "hostname add", New: hostnameAddCommand},

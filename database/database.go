@@ -66,6 +66,8 @@ const (
 	// ActionImport copies its input into the database. Its first argument, "url" or "dump", is the kind of the input.
 	// "replace" may follow, and after that "allow-empty".
 	ActionImport = "import"
+	// ActionDump prints the data of the apps in the engine's own format for dumps, which ActionImport reads.
+	ActionDump = "dump"
 )
 
 // These actions of Script are for checkpoints. An engine with Traits.Snapshots lacks them.

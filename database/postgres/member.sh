@@ -239,6 +239,15 @@ end_sessions() {
 	done
 }
 
+# dump runs as the superuser, from whom row security hides nothing.
+dump() {
+	local others
+	others=$(sql --command="SELECT string_agg(quote_ident(datname), ', ' ORDER BY datname) FROM pg_database
+		WHERE NOT datistemplate AND datname NOT IN ('postgres', '$app_database')")
+	[[ -z $others ]] || echo "Warning: the dump has only the database $app_database, and not these: $others. For them, use pg_dump with \"waypoint database connect -port\"." >&2
+	maintenance pg_dump --format=custom --dbname="$app_database"
+}
+
 shell() {
 	local user=$app_user
 	[[ $1 != admin ]] || user=postgres
@@ -247,7 +256,7 @@ shell() {
 
 case $1 in
 start | maintain | configure | switchover | alone | archiving | flush | restore | receive) "$@" ;;
-shell | import)
+shell | import | dump)
 	[[ -z $blocked_by ]] || fail "the database is being upgraded: wait for job $blocked_by"
 	"$@"
 	;;

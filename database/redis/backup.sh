@@ -112,7 +112,12 @@ export_data() {
 	flock 8
 	trap 'rm -f $data/dump.rdb' EXIT
 	save
-	cat $data/dump.rdb
+	# A slow reader must not delay the backups.
+	exec <$data/dump.rdb
+	rm $data/dump.rdb
+	trap - EXIT
+	flock --unlock 8
+	cat
 }
 
 unpack() {

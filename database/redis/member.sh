@@ -104,6 +104,7 @@ start | switchover)
 	;;
 maintain | alone | shell | backup | restore | restored | import | receive) "$@" ;;
 export) export_data | gzip --fast ;;
+dump) export_data ;;
 flush) backup full ;;
 test) test_backups ;;
 empty) is_empty ;;

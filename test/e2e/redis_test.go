@@ -117,7 +117,7 @@ func restoreIsTested(t *testing.T, c *harness.Cluster) error {
 // importsDump copies the keys of "cache" into "old", which must first refuse to lose its own.
 func importsDump(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	dump := mustRun(t, c, t.Context(), "database", "connect", "cache", "-admin", "--", "--rdb", c.Dir+"/dump.rdb")
+	dump := mustRun(t, c, t.Context(), "database", "export", "cache", "-output="+c.Dir+"/dump.rdb")
 	whole, err := os.ReadFile(c.Dir + "/dump.rdb")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, dump)
