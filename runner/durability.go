@@ -1,6 +1,9 @@
 package runner
 
 import (
+	"slices"
+	"strings"
+
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -25,4 +28,20 @@ func appDurability(project *projectfile.Project, app *projectfile.App, table *pl
 		return plugin.Durability{}, false
 	}
 	return keeper.Durability(described, project.Dir), true
+}
+
+// WrittenDirectories returns the outermost directories of the project to which apps write, sorted by their paths.
+func WrittenDirectories(durability map[string]plugin.Durability) []plugin.Data {
+	var all, outermost []plugin.Data
+	for _, lasting := range durability {
+		all = append(all, lasting.Data...)
+	}
+	slices.SortFunc(all, func(a, b plugin.Data) int { return strings.Compare(a.Dir, b.Dir) })
+	for _, data := range all {
+		contains := func(outer plugin.Data) bool { return outer.Contains(data.Dir) }
+		if data.Dir != "" && !slices.ContainsFunc(outermost, contains) {
+			outermost = append(outermost, data)
+		}
+	}
+	return outermost
 }

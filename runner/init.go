@@ -57,6 +57,9 @@ func (s initStage) check() (string, error) {
 	if err := p.confineProject(); err != nil {
 		return "", err
 	}
+	if p.folder.temp != nil {
+		CopyBoundFiles(p.project, p.config.Plugins, p.keepsDirectories())
+	}
 	where := CheckOptions{Temporary: options.Temporary, KeepsDirectories: options.KeepsDirectories}
 	review, err := ReviewProject(p.project, p.config.Plugins, where)
 	if err != nil {

@@ -49,6 +49,9 @@ func (p *pipeline) run(ctx context.Context) error {
 	if loaded := p.config.Project; loaded.validFor(p.attempt) {
 		p.folder = loaded.folder
 		p.project = loaded.project
+		if p.folder.temp != nil {
+			CopyBoundFiles(p.project, p.config.Plugins, p.keepsDirectories())
+		}
 		return p.runProject(ctx)
 	}
 	fetch := fetchStage{p.operation}

@@ -77,6 +77,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		return nil
 	}
 	s.storeRecipe(ctx, platform, req, d)
+	if plan.LeftOut != "" {
+		s.printf("%s", plan.LeftOut)
+	}
 	return d
 }
 

@@ -83,6 +83,8 @@ type Durability struct {
 	Volumes, Sources []string
 	// Tied and MachinePaths are as in mobility.Facts, for the app's other mounts.
 	Tied, MachinePaths bool
+	// Files are the small text files of the project that the app mounts.
+	Files []BoundFile
 	// ImageVolumes is how the names of the volumes that the image declares begin. It is empty if they keep no data.
 	ImageVolumes string
 	// Command, which begins with the entrypoint, and Env can tell when the app writes its data.
@@ -96,6 +98,8 @@ type Data struct {
 	Name string
 	// Volume is its name as a volume of the project. It is empty if it can only be on one machine.
 	Volume string
+	// Dir is set for a directory of the project. It is relative to the project's directory, with slashes.
+	Dir string
 	// Target is the path at which the app finds it.
 	Target string
 }

@@ -45,6 +45,8 @@ type VolumeWish struct {
 	Shared bool
 	// HasSize says that the volume's block limits its size, which a plain volume cannot do.
 	HasSize bool
+	// MovedFrom is the directory whose files the user must copy to the volume. A deployment must not create such a volume.
+	MovedFrom string
 }
 
 // HasCopies reports whether the volume is a volume with copies. Host is then its writer.

@@ -184,6 +184,8 @@ type Plan struct {
 	// TiedBy describes storage that keeps the instances on one machine, such as "volume data". It is set only if Copies
 	// is not empty.
 	TiedBy string
+	// LeftOut has lines about files of the project that do not reach the instances. A dry run has not printed them.
+	LeftOut string
 	// Demands are what the instances need of their machines.
 	Demands Demands
 	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide

@@ -52,6 +52,10 @@ type volumeBlock struct {
 	// Backup, if false, leaves the volume out of the backups in the [cluster's bucket](../operations/backups.md). The
 	// default is true.
 	Backup *bool `hcl:"backup,optional"`
+	// MovedFrom names the [directory of a machine](../guides/compose.md#directories-of-the-machine) that the volume
+	// replaces. Its apps are not deployed until you have created the volume, except in forks and previews. By default, a
+	// new volume starts empty.
+	MovedFrom string `hcl:"moved_from,optional"`
 }
 
 // Volume is an evaluated volume block.
@@ -61,6 +65,7 @@ type Volume struct {
 	Asynchronous bool
 	Shared       bool
 	NoBackup     bool
+	MovedFrom    string
 	Size         uint64           // in bytes; 0 for no limit
 	Position     hclfile.Position // the position of the name
 }
@@ -79,6 +84,7 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 		Name:         header.Name,
 		Asynchronous: block.Synchronous != nil && !*block.Synchronous,
 		Shared:       block.Shared,
+		MovedFrom:    block.MovedFrom,
 		NoBackup:     block.Backup != nil && !*block.Backup,
 		Position:     hclfile.PositionOf(header.NameRange, l.dir),
 	}

@@ -68,8 +68,12 @@ func (c *Copies) block(name string) projectfile.Volume {
 func (c *Copies) Wish(name string) plugin.VolumeWish {
 	block := c.block(name)
 	asked := block.Copies > 1 && !c.Disposable
+	if c.Disposable {
+		block.MovedFrom = "" // A fork or a preview never had the directory.
+	}
 	return plugin.VolumeWish{
 		Copies: cmp.Or(block.Copies, c.Default) > 1, Asked: asked, Shared: block.Shared, HasSize: block.Size != 0,
+		MovedFrom: block.MovedFrom,
 	}
 }
 

@@ -158,6 +158,8 @@ func TestVolumesWithCopies(t *testing.T) {
 	t.Run("restart policy", func(t *testing.T) { testCopiesRevive(newFixture(t), image) })
 	t.Run("convert", func(t *testing.T) { testCopiesConvert(newFixture(t), image) })
 	t.Run("directories", func(t *testing.T) { testCopiesDirectories(newFixture(t), image) })
+	t.Run("empty directories", func(t *testing.T) { testCopiesEmptyDirectories(newFixture(t), image) })
+	t.Run("moved directory", func(t *testing.T) { testCopiesMoved(newFixture(t), image) })
 	t.Run("link in place of a directory", func(t *testing.T) { testCopiesLink(newFixture(t), image) })
 }
 
@@ -301,4 +303,39 @@ func testCopiesLink(b *fixture, image *plugin.Artifact) {
 	sees("own")
 	restartWithLink()
 	sees("own")
+}
+
+func testCopiesEmptyDirectories(b *fixture, image *plugin.Artifact) {
+	b.app.Temporary, b.app.KeepsDirectories = true, true
+	s := newStore(b)
+	set := func(body *Body) {
+		body.User = "33:34"
+		body.Binds = []string{"./spool:/spool", "./conf:/conf"} // In the image, /conf belongs to root.
+	}
+	d := s.deploy(b, image, "stat -c %u:%g /spool /conf >/spool/owners", set)
+	s.awaitFile("dir-spool", "owners", "33:34\n33:34\n")
+
+	req := b.request(image, set)
+	req.Known = plugin.KnownVolumes{Recorded: true, Copies: s, ProjectDir: b.app.Dir}
+	req.DryRun = true
+	plan, err := Platform{}.Plan(b.Context(), req)
+	must.NoError(b, err)
+	if string(plan.Data) != string(d.Data) || !strings.Contains(plan.LeftOut, "./spool is the volume dir-spool") {
+		b.Errorf("after %s, the plan is %s and leaves out %q", d.Data, plan.Data, plan.LeftOut)
+	}
+}
+
+func testCopiesMoved(b *fixture, image *plugin.Artifact) {
+	s := newStore(b)
+	s.wishes["data"] = plugin.VolumeWish{Copies: true, MovedFrom: "/srv/data"}
+	req := b.request(image, withData)
+	req.Known = plugin.KnownVolumes{Recorded: true, Copies: s, ProjectDir: b.app.Dir}
+	_, err := Platform{}.Plan(b.Context(), req)
+	if !errs.Is(err, errs.Conflict) || len(s.volumes) > 0 {
+		b.Fatalf("the plan has made the volumes %v: %v", s.volumes, err)
+	}
+	_, err = s.Create(b.Context(), "data", "", nil, 0)
+	must.NoError(b, err)
+	_, err = Platform{}.Plan(b.Context(), req)
+	must.NoError(b, err)
 }

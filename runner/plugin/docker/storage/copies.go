@@ -22,6 +22,8 @@ import (
 type copiesSource struct {
 	ID  string `json:"id"`
 	Dir string `json:"dir"`
+	// NoCopy keeps the engine from giving an empty volume the owner and the files that the image has at its path.
+	NoCopy bool `json:"no_copy,omitempty"`
 }
 
 // addCopies notes that the deployment mounts a directory in a volume with copies, or all of it if inner is "". It
@@ -73,6 +75,11 @@ func (l *locator) findAny(ctx context.Context, m mount.Mount) (usedVolume, error
 	}
 	used := usedVolume{Volume: v, recorded: recorded, isNew: !recorded && !l.exists(v.Source)}
 	wish := wishOf(l.req.Known, v.Name)
+	if used.isNew && wish.MovedFrom != "" {
+		return usedVolume{}, errs.New(errs.Conflict, "volume %s does not exist yet, and the app would start without the "+
+			"files of %s. To start empty, remove moved_from. Otherwise run this where the files are: %s",
+			v.Name, wish.MovedFrom, plugin.FillCommands(wish.MovedFrom, v.Name, l.req.App.Project, l.req.App.Workspace))
+	}
 	// What takes the place of a plain volume that the user has given up with -volumes-here is a plain volume too.
 	replacesPlain := !recorded && l.recordOf(v.Name).Name != ""
 	switch {

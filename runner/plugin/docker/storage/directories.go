@@ -302,14 +302,34 @@ func (p *directoryPlanner) use(ctx context.Context, root, inner string, b projec
 		}
 		p.volumes[root] = v
 	} else if at < 0 {
-		p.printf("./%s is the volume %s: changes in the project's directory do not reach it\n", root, v.Name)
+		line := fmt.Sprintf("./%s is the volume %s: changes in the project's directory do not reach it, "+
+			"unless you copy them with \"waypoint volume cp FILE %[2]s:/\"\n", root, v.Name)
+		p.printf("%s", line)
+		p.locator.leftOut += line
 	}
 	if at < 0 {
 		at = len(p.used)
 		p.used = append(p.used, usedVolume{Volume: v})
 	}
 	p.used[at].written = p.used[at].written || !b.readOnly
-	return p.result.addCopies(v, inner), nil
+	source = p.result.addCopies(v, inner)
+	if inner == "" && p.keepsOwner(root, source) {
+		p.result.Copies[source] = copiesSource{ID: v.ID, Dir: v.Path, NoCopy: true}
+	}
+	return source, nil
+}
+
+// keepsOwner reports whether the volume of a directory needs copiesSource.NoCopy, because it was made for a user whom
+// the image does not expect. An app that has been deployed without that option stays as it is.
+func (p *directoryPlanner) keepsOwner(root, source string) bool {
+	isOfSibling := func(b projectBind) bool { return b.path == root && b.app != p.req.App.Name }
+	lacksOption := func(s *engine.Service) bool {
+		return slices.ContainsFunc(s.Mounts(), func(m mount.Mount) bool {
+			return m.Source == source && hasCopies(m) && !m.VolumeOptions.NoCopy
+		})
+	}
+	return !isRoot(p.req.Spec.User) && len(p.locator.placement) == 0 &&
+		!slices.ContainsFunc(p.all, isOfSibling) && !slices.ContainsFunc(p.locator.services, lacksOption)
 }
 
 // checkNotPlain refuses a new volume for a directory whose files a restore has put into a plain volume.

@@ -54,10 +54,44 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 	if len(entries) == 0 {
 		p.printf("./%s becomes the volume %s, which starts empty: the directory is empty, missing or ignored\n",
 			dir, name)
-		return p.req.Known.Copies.Create(ctx, name, "", p.locator.placement, p.req.Memory)
+		return p.createEmpty(ctx, project, dir, name)
 	}
 	p.printf("./%s becomes the volume %s, which gets the directory's files this once\n", dir, name)
 	return p.fillDirectory(ctx, project.FS(), dir, name)
+}
+
+// createEmpty creates the volume for a directory without files. A new volume belongs to root, so that of another user
+// is filled with the empty directory, which is possible only on this machine.
+func (p *directoryPlanner) createEmpty(ctx context.Context, project *os.Root, dir, name string) (plugin.Volume, error) {
+	l := p.locator
+	user := p.req.Spec.User
+	if user == "" {
+		// An image that this machine cannot get may still run on another one.
+		if image, err := l.Engine.Images.Provide(ctx, p.req.Artifact, p.req.Output); err == nil {
+			user = image.Config.User
+		}
+	}
+	free := l.freeNode()
+	if !isRoot(user) && free != nil && free.ID == l.Settings.Swarm.NodeID {
+		if err := project.MkdirAll(dir, 0o755); err != nil {
+			return plugin.Volume{}, errs.New(errs.Invalid, "create ./%s: %w", dir, err)
+		}
+		v, err := p.fillDirectory(ctx, project.FS(), dir, name)
+		if !errs.Is(err, errs.Unimplemented) {
+			return v, err
+		}
+	}
+	if !isRoot(user) {
+		p.printf("warning: user %s may be unable to write to volume %s, because it cannot be made on %s, which runs this job\n",
+			user, name, l.Settings.Name)
+	}
+	return p.req.Known.Copies.Create(ctx, name, "", l.placement, p.req.Memory)
+}
+
+// isRoot reports whether Docker's "USER[:GROUP]" is empty or names root.
+func isRoot(user string) bool {
+	name, _, _ := strings.Cut(user, ":")
+	return name == "" || name == "0" || name == "root"
 }
 
 // fillDirectory creates a volume with the files of a directory. They get there through a plain volume of this machine.

@@ -12,7 +12,7 @@ import (
 
 // Durability returns the fields about mounts. It cannot know the volumes that the image declares.
 func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
-	lasting := plugin.Durability{Tied: len(s.ExternalVolumes) > 0}
+	lasting := plugin.Durability{Tied: len(s.ExternalVolumes) > 0, Files: s.boundFiles(app, projectDir)}
 	for i, text := range slices.Concat(s.Volumes, s.ExternalVolumes) {
 		m, err := parseMount("volumes", text)
 		if err != nil {
@@ -41,6 +41,7 @@ func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
 		case m.ReadOnly && filepath.IsLocal(b.path):
 			lasting.Sources = append(lasting.Sources, directoryVolume(b.path))
 		case b.canBeVolume():
+			data.Dir = b.path
 			data.Volume = directoryVolume(b.path)
 			lasting.Volumes = append(lasting.Volumes, data.Volume)
 		default:
@@ -57,6 +58,23 @@ func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
 		lasting.ImageVolumes = notInName.ReplaceAllString(app.Name+"/", "-")
 	}
 	return lasting
+}
+
+// boundFiles returns plugin.Durability.Files.
+func (s Spec) boundFiles(app plugin.App, projectDir string) (files []plugin.BoundFile) {
+	mounts, _ := s.Mounts(app) // The check of the deploy stage reports the error.
+	for _, b := range projectBinds(app, projectDir, s.Binds) {
+		surrounds := func(m mount.Mount) bool {
+			isBaked := m.Type == mount.TypeBind && m.ReadOnly && isWithin(projectDir, m.Source)
+			return !isBaked && m.Target != b.target && isWithin(m.Target, b.target)
+		}
+		if file, ok := b.readText(projectDir, maxRecordedFiles); ok {
+			files = append(files, plugin.BoundFile{
+				File: file, Bind: b.text, Source: b.path, ReadOnly: b.readOnly, IsInMount: slices.ContainsFunc(mounts, surrounds),
+			})
+		}
+	}
+	return files
 }
 
 // isSystemPath reports whether a path is in a directory in which each machine has its own settings, devices or sockets.

@@ -40,6 +40,7 @@ type locator struct {
 	services []*engine.Service // all services of the swarm; empty if the engine is in no swarm
 	nodes    []swarm.Node      // all nodes of the swarm; empty if the engine is in no swarm
 	declined []string          // the names of the new volumes that were to have copies by default, but cannot
+	leftOut  string            // plugin.Plan.LeftOut
 
 	placement []string                     // the rules of Spec.Placement
 	labels    map[string]map[string]string // the result of plugin.Labels, if there are rules

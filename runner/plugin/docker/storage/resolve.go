@@ -87,23 +87,31 @@ func (r *Resolved) addFile(projectDir string, b projectBind) bool {
 	for _, file := range r.Files {
 		room -= len(file.Content)
 	}
+	file, ok := b.readText(projectDir, room)
+	if ok {
+		r.Files = append(r.Files, file)
+	}
+	return ok
+}
+
+// readText returns the source of a bind, if that is a text file in the project with at most room bytes.
+func (b projectBind) readText(projectDir string, room int) (file plugin.File, ok bool) {
 	project, err := os.OpenRoot(projectDir)
 	if err != nil {
-		return false
+		return file, false
 	}
 	defer project.Close()
 	info, err := project.Stat(b.path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > int64(room) {
-		return false
+		return file, false
 	}
 	content, err := project.ReadFile(b.path)
 	if err != nil || !utf8.Valid(content) {
-		return false
+		return file, false
 	}
-	file := plugin.File{Path: path.Clean(b.target), Content: string(content), Mode: 0o644}
+	file = plugin.File{Path: path.Clean(b.target), Content: string(content), Mode: 0o644}
 	if info.Mode()&0o100 != 0 {
 		file.Mode = 0o755
 	}
-	r.Files = append(r.Files, file)
-	return true
+	return file, true
 }

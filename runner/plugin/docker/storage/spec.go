@@ -79,6 +79,7 @@ func (s Spec) Mounts(app plugin.App) ([]mount.Mount, error) {
 		}
 		if source, hasCopies := s.plan.Copies[m.Source]; hasCopies && belongsToProject {
 			m = engine.WithCopies(m, source.ID, source.Dir)
+			m.VolumeOptions.NoCopy = source.NoCopy
 		}
 		all = append(all, m)
 	}

@@ -76,6 +76,7 @@ func Locate(ctx context.Context, e *engine.Engine, req Request, inSwarm bool) (*
 		Volumes: req.Volumes,
 		Copies:  engine.CopiesIn(mounts),
 		TiedBy:  tiedBy(mounts),
+		LeftOut: l.leftOut,
 	}, nil
 }
 
