@@ -72,7 +72,10 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 func (opts *jobFlags) sendFolder(
 	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec,
 ) error {
-	from, err := folder.Read(ctx, sel.File.Dir, opts.neededFiles...)
+	from, err := folder.Read(ctx, sel.File.Dir, opts.mounts.needed...)
+	if errs.Is(err, errs.Exhausted) {
+		return opts.mounts.explainTooLarge(err, sel.File.Dir, spec)
+	}
 	if err != nil {
 		return err
 	}

@@ -38,8 +38,8 @@ type jobFlags struct {
 	entrypoint string
 	approval   *cli.Approval // nil unless the command asks about images that have moved
 	// The following fields are not flags. They are set while the job is prepared.
-	sendsFolder bool            // the project's directory is sent to the cluster for the job
-	neededFiles []string        // files that are sent with the directory even if they are ignored
+	sendsFolder bool // the project's directory is sent to the cluster for the job
+	mounts      sentMounts
 	branchOf    string          // the workspace whose branch the job takes, if that is not its own
 	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
 	preview     uint64          // the pull request whose preview the job deploys, or 0
@@ -182,7 +182,10 @@ func (opts *jobFlags) checkFile(
 		return nil, err
 	}
 	defer project.Close()
-	opts.neededFiles = project.Needs
+	opts.mounts, err = sentMountsOf(project)
+	if err != nil {
+		return nil, err
+	}
 	return missing, checkSendable(project)
 }
 
