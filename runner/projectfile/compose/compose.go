@@ -42,6 +42,8 @@ type Options struct {
 	IsTemplate bool
 	// KeepsBuilds gives the services with data the pull policy "missing", unless they have one.
 	KeepsBuilds bool
+	// ToVolumes are the directories of HostData.Bound that become volumes.
+	ToVolumes []string
 	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.
 	Confined bool
 	// Root, if it is set, has the files of a confined job. Files outside of it are not read.
@@ -113,6 +115,7 @@ type Translation struct {
 	// Needs are the absolute paths of the builds' contexts, and of the files that were read or that Text will read.
 	Needs    []string
 	Problems []Problem
+	HostData HostData
 	// Reach has sentences that say which apps get a URL or a port, or why none does.
 	Reach []string
 	// HasImpliedURL says that the result depends on Options.RunsWithoutURL.
@@ -158,6 +161,7 @@ type translator struct {
 	websites        map[string]website
 	hasImpliedURL   bool
 	mayKeepLoopback []string
+	hostBinds       []hostBind
 	// reach has the sentences about the URLs and ports that are written so far, and portBlocks counts the latter.
 	reach      []string
 	portBlocks int
@@ -204,6 +208,7 @@ func (t *translator) translate() *Translation {
 	writeAtomic(t, &w)
 	result.Values = t.vars.declare(&w, t.input)
 	t.writeVolumes(&w)
+	result.HostData = t.writeHostVolumes(&w)
 	t.writePreview(&w)
 	w.append(&apps)
 

@@ -1,10 +1,14 @@
 package compose
 
 import (
+	"cmp"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
 )
 
 // mount is an item of "volumes" that applies to a service.
@@ -75,4 +79,35 @@ func (t *translator) inheritedMounts(item string, seen map[string]bool) (all []m
 		all[i].config.ReadOnly = all[i].config.ReadOnly || mode == "ro"
 	}
 	return all
+}
+
+// parentPath matches a text with "..", unless it begins with an absolute path.
+var parentPath = regexp.MustCompile(`^([^/~].*)?\.\.`)
+
+// isTypedWithParent reports whether the Compose files have the source of a bind as a relative path with "..".
+func (s *service) isTypedWithParent(v types.ServiceVolumeConfig, where []string) bool {
+	if where[0] != "volumes" {
+		return false
+	}
+	// If no item has the target as it is, a variable gives it.
+	for _, item := range []string{"@" + v.Target, "@$"} {
+		steps := maxSteps
+		attribute := []string{"services", s.config.Name, "volumes", item}
+		if found := s.files.match(attribute, &steps); found.depth == len(attribute) {
+			_, source := child(found.value, "source", &steps)
+			return parentPath.MatchString(cmp.Or(source, found.value).Value)
+		}
+	}
+	return false
+}
+
+// hasTarget reports whether an item of "volumes" is mounted at a path. The path "$" means any with a variable.
+func hasTarget(item *yaml.Node, target string, steps *int) bool {
+	fields := strings.Split(item.Value, ":")[1:]
+	if _, long := child(item, "target", steps); long != nil {
+		fields = []string{long.Value}
+	}
+	return slices.ContainsFunc(fields, func(field string) bool {
+		return path.Clean(field) == path.Clean(target) || (target == "$" && strings.Contains(field, "$"))
+	})
 }

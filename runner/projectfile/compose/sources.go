@@ -74,7 +74,8 @@ type match struct {
 }
 
 // find returns the position of the attribute with this path, or else that of the nearest attribute around it. The path
-// names an item of a list by its index, by its key as in KEY=value, or by "~" followed by a part of its text.
+// names an item of a list by its index, by its key as in KEY=value, by "~" followed by a part of its text, or by "@"
+// followed by the target of a mount.
 func (s sources) find(path ...string) Position {
 	steps := maxSteps
 	return s.match(path, &steps).at
@@ -125,10 +126,11 @@ func child(node *yaml.Node, name string, steps *int) (key, value *yaml.Node) {
 		return child(node.Alias, name, steps)
 	case yaml.SequenceNode:
 		part, byText := strings.CutPrefix(name, "~")
+		target, byTarget := strings.CutPrefix(name, "@")
 		for i, item := range node.Content {
 			hasKey := item.Value == name || strings.HasPrefix(item.Value, name+"=")
 			hasText := byText && containing(item, part) != nil
-			if name == strconv.Itoa(i) || hasKey || hasText {
+			if name == strconv.Itoa(i) || hasKey || hasText || (byTarget && hasTarget(item, target, steps)) {
 				return item, item
 			}
 		}

@@ -185,13 +185,13 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 	source := v.Source
 	// The library has made the source absolute. It becomes relative again if it is in the project's directory, or if
 	// the Compose file has it as a path with "..".
-	steps := maxSteps
-	typed := s.files.match(append([]string{"services", s.config.Name}, where...), &steps).value
 	relative := s.relative(source)
 	if filepath.IsLocal(relative) {
 		source = strings.TrimSuffix("./"+relative, "/.")
-	} else if typed != nil && containing(typed, "..") != nil {
+	} else if s.isTypedWithParent(v, where) {
 		source = relative
+	} else if s.moveToVolume(st, v) {
+		return
 	}
 	if filepath.IsAbs(source) || !s.options.Temporary {
 		st.binds = append(st.binds, mountText(source, v))
