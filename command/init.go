@@ -27,6 +27,7 @@ type initFlags struct {
 	name, workspace string
 	from            string
 	databases       bool
+	volumes         volumeChoice
 	conn            *cli.Connection
 }
 
@@ -39,6 +40,8 @@ func initCommand() *cli.Command {
 		"start from the Compose files or the template of Coolify or Dokploy in this directory, file or `URL`")
 	f.Bool(&opts.databases, "databases",
 		"turn the services of PostgreSQL and Redis into database blocks, which have failover and backups")
+	f.Bool(&opts.volumes.all, "volumes",
+		"turn the absolute paths to which services write into volumes, which you then fill; default: ask on a terminal")
 	f.String(&opts.workspace, "workspace", "", complete.PredictAnything,
 		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
@@ -56,6 +59,7 @@ For Compose files, and for a project with data, it ends with what the project su
 		Examples: `waypoint init
 			waypoint init -name=shop
 			waypoint init -databases
+			waypoint init -volumes
 			waypoint init -from=https://github.com/Dokploy/templates/tree/main/blueprints/ghost
 			waypoint init -workspace=production`,
 		Flags: f,
@@ -63,6 +67,7 @@ For Compose files, and for a project with data, it ends with what the project su
 			if opts.name != "" && !projectfile.ValidName(opts.name) {
 				return cli.Usagef("-name=%s: a name %s", opts.name, projectfile.NameRule)
 			}
+			opts.volumes.isSet = f.IsSet("volumes")
 			return opts.run(ctx, env)
 		},
 	}
@@ -103,9 +108,12 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 		if opts.databases {
 			return nil, cli.Usagef("-databases is for a new file, and %s exists: move it away first", path)
 		}
+		if opts.volumes.all {
+			return nil, cli.Usagef("-volumes is for a new file, and %s exists: move it away first", path)
+		}
 		return opts.checkFile(env, path)
 	}
-	found, err := opts.checkCompose(env)
+	found, err := opts.checkComposeWithVolumes(env)
 	if err != nil {
 		return nil, fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
 	}
@@ -170,6 +178,7 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 		values[compose.EnvName] = opts.name
 	}
 	options := compose.Options{Values: values, IsTemplate: opts.from != "", KeepsBuilds: true}
+	options.ToVolumes = opts.volumes.chosen
 	if opts.databases {
 		options.CheckDatabase = databases.CheckService
 	}

@@ -34,7 +34,7 @@ func (opts *initFlags) prepareFrom(ctx context.Context, env *cli.Env) (*findings
 	if err != nil {
 		return nil, fmt.Errorf("copy the template: %w", err)
 	}
-	found, err := opts.checkCompose(env, written.Remove)
+	found, err := opts.checkComposeWithVolumes(env, written.Remove)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("cannot translate the template (see docs/guides/templates.md):\n%w", err)

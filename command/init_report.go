@@ -25,6 +25,8 @@ type initReport struct {
 	NoBackup []string `json:"no_backup"`
 	// Warnings name the settings without which apps can lose confirmed writes.
 	Warnings []string `json:"warnings"`
+	// Fill has the shell commands that fill the volumes which have just replaced directories of the machine.
+	Fill []string `json:"fill"`
 	// Refused says what "waypoint up" would refuse now.
 	Refused []string `json:"refused"`
 	Next    string   `json:"next"`
@@ -48,6 +50,7 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 		NoBackup:       append([]string{}, f.NoBackup...),
 		Warnings:       append([]string{}, f.Warnings...),
 		Refused:        []string{},
+		Fill:           []string{},
 		registered:     project,
 		unset:          withoutValue(f.missing, project),
 		backups:        f.Backups,
@@ -61,6 +64,9 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 	}
 	r.Refused = append(r.Refused, r.unset...)
 	r.Next = f.next(workspace, len(r.unset) > 0)
+	if f.draft != nil {
+		r.addHostData(f, workspace)
+	}
 	var granted []string // A project that is not registered yet will be new.
 	if project != nil {
 		granted = project.GetAllowances().Granted()
@@ -83,6 +89,7 @@ func (r *initReport) print(w io.Writer) error {
 	if len(r.TranslatedFrom) > 0 || len(r.backups) > 0 {
 		b.WriteString(outlookSections(r.Reach, r.Survives, r.backups))
 	}
+	b.WriteString(section("Stop what writes to these directories, and fill their volumes where the files are:", r.Fill))
 	if r.notAllowed != "" {
 		b.WriteString(section(refusedTitle, []string{r.notAllowed}))
 	}
