@@ -76,8 +76,12 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		Proxies:   proxies,
 		Now:       a.cluster.Consensus.Clock.Now,
 		Logger:    a.logger.Named("edge"),
-		Connect: func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
-			return a.tunnels.Connect(ctx, a.newestRow(instance), 0)
+		Connect: func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error) {
+			if port != 0 && store.Read().Deployment(instance.GetDeploymentId()).GetService().GetOwnAddress() {
+				// The entrypoint would otherwise take the visitor for "waypoint port-forward", and use loopback.
+				return a.tunnels.ConnectPublished(ctx, a.newestRow(instance), port)
+			}
+			return a.tunnels.Connect(ctx, a.newestRow(instance), port)
 		},
 		Confirm:  a.confirmWrites,
 		Activity: a.activity,

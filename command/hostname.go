@@ -8,7 +8,9 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -16,7 +18,9 @@ import (
 
 func hostnameAddCommand() *cli.Command {
 	f := cli.NewFlags()
-	var redirect string
+	var redirect, port string
+	f.String(&port, "port", "", complete.PredictAnything,
+		"send visitors to this `port` among the app's extra_ports; default: its main port")
 	f.String(&redirect, "redirect", "", complete.PredictAnything,
 		"send visitors on to the same path at this `domain`, with status 308")
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
@@ -30,10 +34,11 @@ Every server serves the domain. If the cluster orders certificates, the printed 
 With a path, the app gets the requests for that path and all below it, unchanged. The host must belong to an app
 of the same project and workspace, which keeps the rest.
 
-Run it again to change a redirect, or the app of a path.`,
+Run it again to change a redirect, a port, or the app of a path.`,
 		Examples: `waypoint hostname add shop.example.com
 			waypoint hostname add -app=web shop.example.com
 			waypoint hostname add -app=web -redirect=shop.example.com www.shop.example.com
+			waypoint hostname add -app=files -port=9001 console.example.com
 			waypoint hostname add -app=api shop.example.com/api`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -51,7 +56,7 @@ Run it again to change a redirect, or the app of a path.`,
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				request := &hostnamepb.AddHostnameRequest{Name: name, App: ref, Redirect: redirect}
-				reply, err := hostnamepb.NewHostnameServiceClient(cc).AddHostname(ctx, request)
+				reply, err := addHostname(ctx, cc, request, port)
 				if err != nil {
 					return fmt.Errorf("add hostname %s: %w", name, err)
 				}
@@ -66,9 +71,24 @@ Run it again to change a redirect, or the app of a path.`,
 	}
 }
 
+// addHostname adds a hostname for a port of an app. An empty port means the main port.
+func addHostname(
+	ctx context.Context, cc cli.Conn, request *hostnamepb.AddHostnameRequest, port string,
+) (*hostnamepb.AddHostnameResponse, error) {
+	api := hostnamepb.NewHostnameServiceClient(cc)
+	if port == "" {
+		return api.AddHostname(ctx, request)
+	}
+	withPort, err := prepare.PortHostname(request, port)
+	if err != nil {
+		return nil, err
+	}
+	return api.AddPortHostname(ctx, withPort)
+}
+
 // describeAdded says what visitors get at a hostname that was just added to an app.
 func describeAdded(h *hostnamepb.Hostname, ref *apppb.Ref, redirects bool) string {
-	app := output.AppPath(ref)
+	app := deploymentpb.JoinAppPort(output.AppPath(ref), h.GetPort())
 	switch {
 	case redirects:
 		return fmt.Sprintf("Added %s for %s: it redirects to %s.", h.GetName(), app, h.GetRedirect())
@@ -147,7 +167,7 @@ func hostnameTable(env *cli.Env, list []*hostnamepb.Hostname) *output.Table {
 		added := output.Ago(env.Now(), h.GetCreatedAt())
 		cells := []string{
 			h.GetName() + h.GetPath(),
-			output.AppPath(app),
+			deploymentpb.JoinAppPort(output.AppPath(app), h.GetPort()),
 			app.GetWorkspace(),
 			added,
 			h.GetUrl(),

@@ -185,6 +185,9 @@ func showURLs(w io.Writer, apps []*deploymentpb.AppStatus) error {
 	for _, a := range apps {
 		for i, url := range slices.Concat(a.GetUrls(), platformURL(a)) {
 			fmt.Fprintf(&lines, "\n%s: %s", output.AppPath(a.GetApp()), url)
+			if port := a.GetUrlPorts()[url]; port != 0 {
+				fmt.Fprintf(&lines, " for port %d", port)
+			}
 			servedByCluster := i < len(a.GetUrls()) // The rules of access do not apply to the platform's URL.
 			if access := a.GetSite().Access(); access != "" && servedByCluster {
 				fmt.Fprintf(&lines, " (%s)", access)

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -26,6 +27,14 @@ func explainMissingURLs(env *cli.Env, apps []*deploymentpb.AppStatus) {
 	for _, a := range apps {
 		d := a.GetDeployment()
 		wantsURL := d.GetEntrypoint() && !d.GetService().GetWorker() && !d.GetService().GetNoHostname()
+		served := slices.Collect(maps.Values(a.GetUrlPorts()))
+		for _, port := range d.GetService().GetExtraPorts() {
+			if wantsURL && len(a.GetUrls()) > 0 && !slices.Contains(served, port) {
+				fmt.Fprintf(env.Stderr, "Warning: %s: port %d has no URL, which needs a domain and release 0.4 on all "+
+					"servers: run \"waypoint hostname add -app=%s -port=%[2]d DOMAIN\"\n",
+					output.AppPath(a.GetApp()), port, a.GetApp().GetApp())
+			}
+		}
 		if !wantsURL || len(a.GetUrls()) > 0 {
 			continue
 		}

@@ -68,7 +68,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	state.Put(o.WriteTx, row)
 	noteDeployment(o, row)
 	keepLegacyDefaults(o, row)
-	assignLabel(o, row)
+	assignLabels(o, row)
 	claimPorts(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{row.GetId()}, Sequence: row.GetSequence()}, nil
 }

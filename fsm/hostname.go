@@ -14,15 +14,26 @@ import (
 	"waypoint/fsm/state"
 )
 
-// assignLabel gives an app in a workspace its label, when it gets its first deployment that is served
-// under a label.
-func assignLabel(o *op, d *deploymentpb.Deployment) {
+// assignLabels gives labels to the ports of a deployment that is served under labels.
+func assignLabels(o *op, d *deploymentpb.Deployment) {
 	if !state.HasHostname(d) || o.URLSettings().GetOff() {
 		return
 	}
-	if label := o.FreeLabel(d.GetApp()); label != "" {
-		state.Put(o.WriteTx, &hostnamepb.Hostname{Name: label, App: d.GetApp(), CreatedAt: o.now})
+	assignLabel(o, d.GetApp(), 0)
+	if o.active(nodeVersion6) {
+		for _, port := range d.GetService().GetExtraPorts() {
+			assignLabel(o, d.GetApp(), port)
+		}
 	}
+}
+
+// assignLabel gives a port of an app a label unless it has one, and reports whether it has done so.
+func assignLabel(o *op, app *apppb.Ref, port uint32) bool {
+	label := o.FreeLabel(app, port)
+	if label != "" {
+		state.Put(o.WriteTx, &hostnamepb.Hostname{Name: label, App: app, Port: port, CreatedAt: o.now})
+	}
+	return label != ""
 }
 
 // labelsReserve gives apps their labels before their first deployment, so that they can be told their URLs.
@@ -36,12 +47,15 @@ func labelsReserve(o *op, c *commandpb.LabelsReserve) (*commandpb.Result, error)
 	}
 	result := unchanged()
 	for _, app := range c.GetApps() {
+		var port uint32
+		if o.active(nodeVersion6) {
+			app, port = deploymentpb.SplitAppPort(app)
+		}
 		ref := &apppb.Ref{Project: c.GetApp().GetProject(), App: app, Workspace: c.GetApp().GetWorkspace()}
 		if err := o.checkRef(ref); err != nil {
 			return nil, err
 		}
-		if label := o.FreeLabel(ref); label != "" {
-			state.Put(o.WriteTx, &hostnamepb.Hostname{Name: label, App: ref, CreatedAt: o.now})
+		if assignLabel(o, ref, port) {
 			result = done()
 		}
 	}
@@ -50,7 +64,27 @@ func labelsReserve(o *op, c *commandpb.LabelsReserve) (*commandpb.Result, error)
 
 // hostnameAdd serves an app under a domain of the user's.
 func hostnameAdd(o *op, c *commandpb.HostnameAdd) (*commandpb.Result, error) {
-	return putDomain(o, c.GetHostname().GetName(), c.GetHostname().GetApp(), "")
+	h := c.GetHostname()
+	port, err := hostnamePort(o, h.GetApp(), h.GetPort())
+	if err != nil {
+		return nil, err
+	}
+	return putDomain(o, h.GetName(), h.GetApp(), port, "")
+}
+
+// hostnamePort returns the port to record for a domain or a path. It refuses a port that the serving deployment does
+// not declare.
+func hostnamePort(o *op, app *apppb.Ref, port uint32) (uint32, error) {
+	serving := o.ServingDeployment(app)
+	switch {
+	case !o.active(nodeVersion6) || serving.GetService().IsMainPort(port):
+		return 0, nil
+	case serving != nil && !serving.GetService().Declares(port):
+		return 0, errs.New(errs.Conflict,
+			`port %d of app %q takes no visitors: add it to the app's "extra_ports", and run "waypoint up" first`,
+			port, app.GetApp())
+	}
+	return port, nil
 }
 
 // hostnameRedirect makes a domain of an app redirect visitors to another domain. If the target belongs to the
@@ -70,11 +104,11 @@ func hostnameRedirect(o *op, c *commandpb.HostnameRedirect) (*commandpb.Result, 
 	case known.GetRedirect() != "" && !foreign:
 		return nil, errs.New(errs.Conflict, "%s redirects too: redirect to a domain that serves an app", target)
 	}
-	return putDomain(o, name, c.GetHostname().GetApp(), target)
+	return putDomain(o, name, c.GetHostname().GetApp(), 0, target)
 }
 
-// putDomain adds a domain to an app, or changes the redirect of one of its domains. An empty redirect means none.
-func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.Result, error) {
+// putDomain adds a domain to an app, or changes where one of its domains leads. An empty redirect means none.
+func putDomain(o *op, name string, app *apppb.Ref, port uint32, redirect string) (*commandpb.Result, error) {
 	if err := o.checkRef(app); err != nil {
 		return nil, err
 	}
@@ -90,7 +124,7 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 	}
 	if old := o.Hostname(name); old != nil {
 		if proto.Equal(old.GetApp(), app) {
-			return changeRedirect(o, old, redirect)
+			return changeTarget(o, old, port, redirect)
 		}
 		isHidden := !o.caller.scope.Sees(state.ObjectOf(old))
 		if isHidden && o.caller.isLimited() {
@@ -103,7 +137,7 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 			"%s belongs to app %q of project %q in workspace %q: delete it there first",
 			name, old.GetApp().GetApp(), old.GetApp().GetProject(), old.GetApp().GetWorkspace())
 	}
-	state.Put(o.WriteTx, &hostnamepb.Hostname{Name: name, App: app, Redirect: redirect, CreatedAt: o.now})
+	state.Put(o.WriteTx, &hostnamepb.Hostname{Name: name, App: app, Port: port, Redirect: redirect, CreatedAt: o.now})
 	return done(name), nil
 }
 
@@ -123,14 +157,15 @@ func checkServed(o *op, app *apppb.Ref) error {
 		"select another app with -app, or deploy it without \"enabled = false\" in its url block first", app.GetApp())
 }
 
-func changeRedirect(o *op, old *hostnamepb.Hostname, redirect string) (*commandpb.Result, error) {
-	if old.GetRedirect() == redirect {
+func changeTarget(o *op, old *hostnamepb.Hostname, port uint32, redirect string) (*commandpb.Result, error) {
+	if old.GetRedirect() == redirect && old.GetPort() == port {
 		return unchanged(old.GetName()), nil
 	}
-	if err := checkNoPaths(old); err != nil {
+	if err := checkNoPaths(old); err != nil && old.GetRedirect() != redirect {
 		return nil, err
 	}
 	row := proto.CloneOf(old)
+	row.Port = port
 	row.Redirect = redirect
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil

@@ -23,6 +23,10 @@ func pathAdd(o *op, c *commandpb.PathAdd) (*commandpb.Result, error) {
 	if err := cmp.Or(o.checkRef(app), checkServed(o, app)); err != nil {
 		return nil, err
 	}
+	port, err := hostnamePort(o, app, c.GetPort())
+	if err != nil {
+		return nil, err
+	}
 	at, found := findPath(host, c.GetPath())
 	switch {
 	case host.GetApp().GetProject() != app.GetProject() || host.GetApp().GetWorkspace() != app.GetWorkspace():
@@ -31,7 +35,7 @@ func pathAdd(o *op, c *commandpb.PathAdd) (*commandpb.Result, error) {
 			app.GetProject(), app.GetWorkspace(), c.GetHost())
 	case host.GetRedirect() != "":
 		return nil, errs.New(errs.Conflict, "%s redirects to %s: add the path there", c.GetHost(), host.GetRedirect())
-	case found && host.GetPaths()[at].GetApp() == app.GetApp():
+	case found && host.GetPaths()[at].GetApp() == app.GetApp() && host.GetPaths()[at].GetPort() == port:
 		return unchanged(host.GetName()), nil
 	case !found && len(host.GetPaths()) >= maxPaths:
 		return nil, errs.New(errs.Exhausted, "%s has %d paths, which is the limit: delete one first",
@@ -41,7 +45,7 @@ func pathAdd(o *op, c *commandpb.PathAdd) (*commandpb.Result, error) {
 	if !found {
 		row.Paths = slices.Insert(row.Paths, at, nil)
 	}
-	row.Paths[at] = &hostnamepb.Path{Path: c.GetPath(), App: app.GetApp(), CreatedAt: o.now}
+	row.Paths[at] = &hostnamepb.Path{Path: c.GetPath(), App: app.GetApp(), Port: port, CreatedAt: o.now}
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil
 }

@@ -203,8 +203,11 @@ func (p *RestorePlan) hostnames() {
 }
 
 func leadsTheSameWay(a, b *hostnamepb.Hostname) bool {
-	samePath := func(a, b *hostnamepb.Path) bool { return a.GetPath() == b.GetPath() && a.GetApp() == b.GetApp() }
+	samePath := func(a, b *hostnamepb.Path) bool {
+		return a.GetPath() == b.GetPath() && a.GetApp() == b.GetApp() && a.GetPort() == b.GetPort()
+	}
 	return proto.Equal(a.GetApp(), b.GetApp()) &&
+		a.GetPort() == b.GetPort() &&
 		a.GetRedirect() == b.GetRedirect() &&
 		slices.EqualFunc(a.GetPaths(), b.GetPaths(), samePath)
 }

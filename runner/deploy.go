@@ -146,6 +146,7 @@ func (s *deployStage) plan(
 		Hosts:      s.hosts,
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
+	req.Ports.Extra = s.app.Service.GetExtraPorts()
 	req.Entrypoint.HealthCommand = s.app.Service.GetHealth().GetCommand()
 	req.Entrypoint.OwnAddress = s.app.Service.GetOwnAddress()
 	for _, file := range s.app.Files {

@@ -101,7 +101,11 @@ func findVolumes(ctx context.Context, p *pipeline) error {
 func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
 	if len(p.project.URLs) > 0 {
 		wanted := slices.Sorted(maps.Keys(p.project.URLs))
-		all := slices.Concat(wanted, p.project.Names())
+		all := p.project.Names()
+		for _, target := range wanted {
+			app, _ := deploymentpb.SplitAppPort(target)
+			all = append(all, app)
+		}
 		slices.Sort(all)
 		p.project.URLs, err = valueProvider{ctx, p.operation}.URLs(slices.Compact(all), wanted)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
@@ -18,7 +19,10 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 	defer cancel()
 	spec := p.op.spec
 	// Only a registered app can have a name, and a new commit may bring new apps.
-	isNew := func(app string) bool { return !slices.Contains(p.op.attempt.registration.GetApps(), app) }
+	isNew := func(target string) bool {
+		app, _ := deploymentpb.SplitAppPort(target)
+		return !slices.Contains(p.op.attempt.registration.GetApps(), app)
+	}
 	if slices.ContainsFunc(wanted, isNew) {
 		req := &projectpb.ApplyProjectRequest{Name: spec.GetProject(), Apps: all}
 		if _, err := p.op.projects.ApplyProject(ctx, req); err != nil {
@@ -31,6 +35,11 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 		Fence: p.op.fence,
 		Apps:  wanted,
 	})
+	// A server of release 0.3 takes "APP:PORT" for an invalid name.
+	hasPort := func(target string) bool { return strings.Contains(target, ":") }
+	if slices.ContainsFunc(wanted, hasPort) && (errs.Is(err, errs.Invalid) || errs.Is(err, errs.Unimplemented)) {
+		return nil, errs.New(errs.Unimplemented, deploymentpb.ExtraPortsNeedUpgrade)
+	}
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, `"url_of" and "host_of" need release 0.3 on all servers: `+
 			`see "waypoint operator upgrade check", or set the variable with -var`)

@@ -28,9 +28,10 @@ const firstDialTimeout = 2 * time.Second
 // connection that becomes free.
 const maxDials = 16
 
-// backend is an instance as one edge knows it.
+// backend is a port of an instance as one edge knows it. Each port has its own connections and its own failures.
 type backend struct {
-	id       string
+	id       string                                // the key in Edge.backends
+	port     uint32                                // one of the app's extra ports, or 0
 	instance atomic.Pointer[deploymentpb.Instance] // the newest row of the instance
 	conns    pool
 	open     connSet

@@ -83,7 +83,7 @@ func (d *dialer) dial(ctx context.Context, b *backend, needless <-chan struct{})
 	var conn net.Conn
 	// http.Transport calls dial in a goroutine of its own, where a panic would end the node.
 	err := task.Protect(func() (err error) {
-		conn, err = d.cfg.Connect(dialCtx, b.instance.Load())
+		conn, err = d.cfg.Connect(dialCtx, b.instance.Load(), b.port)
 		return err
 	})
 	if err != nil && ctx.Err() != nil {

@@ -109,10 +109,14 @@ func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uin
 }
 
 func (e *Edge) markStopping(instanceID string) {
-	if row := e.cfg.Store.Read().Instance(instanceID); row != nil {
+	tx := e.cfg.Store.Read()
+	if row := tx.Instance(instanceID); row != nil {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		e.backend(row).stopping.Store(true)
+		e.backend(row, 0).stopping.Store(true)
+		for _, port := range tx.Deployment(row.GetDeploymentId()).GetService().GetExtraPorts() {
+			e.backend(row, port).stopping.Store(true)
+		}
 	}
 }
 
@@ -121,7 +125,8 @@ func (e *Edge) requests(req *nodepb.DrainRequest) (n uint32) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, b := range e.backends {
-		if b.id == req.GetInstanceId() || b.instance.Load().GetDeploymentId() == req.GetDeploymentId() {
+		instance := b.instance.Load()
+		if instance.GetId() == req.GetInstanceId() || instance.GetDeploymentId() == req.GetDeploymentId() {
 			n += uint32(b.requests.Load())
 		}
 	}

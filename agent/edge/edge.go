@@ -50,8 +50,8 @@ type Config struct {
 	Store *state.Store
 	// CaughtUp is closed once Store has been current. Requests wait until then, unless CaughtUp is nil.
 	CaughtUp <-chan struct{}
-	// Connect connects to the port that the app of an instance listens on.
-	Connect func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error)
+	// Connect connects to a port of an instance. Port 0 is the app's main port.
+	Connect func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error)
 	// Confirm returns nil when all that was written to a volume with copies before the call is safe from a takeover.
 	// It fails if the machine does not write to the volume in that generation and boot, and
 	// otherwise waits until ctx ends.

@@ -127,7 +127,7 @@ func TestAnInstanceThatAttachesAgainIsTriedAtOnce(t *testing.T) {
 	answers := make(chan string, 1)
 	go func() { _, body := c.get("http://web.localhost/"); answers <- body }()
 	wait.For(t, limit, "the request to wait", func() bool { return c.app().waiting.Load() == 1 })
-	b := c.edge.backend(c.Store.Read().Instance("i1"))
+	b := c.edge.backend(c.Store.Read().Instance("i1"), 0)
 	b.retryAt.Add(int64(time.Hour))
 	c.reachable("i1", server.Listener.Addr().String())
 	c.attach(&deploymentpb.Instance{Id: "i1", DeploymentId: "d1", ChildPid: 1})

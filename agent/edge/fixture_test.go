@@ -88,9 +88,9 @@ func newCluster(t testing.TB, change func(*Config)) *cluster {
 	return c
 }
 
-func (c *cluster) connect(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
+func (c *cluster) connect(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error) {
 	c.mu.Lock()
-	addr := c.instances[instance.GetId()]
+	addr := c.instances[deploymentpb.JoinAppPort(instance.GetId(), port)]
 	busy := c.slow * time.Duration(c.making)
 	c.making++
 	c.mu.Unlock()

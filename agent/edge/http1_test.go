@@ -42,7 +42,7 @@ func eachRawApp(t *testing.T, test func(*testing.T, *rawApp)) {
 				SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 			app := &rawApp{cluster: newCluster(t, func(cfg *Config) {
 				if way == "tunnel" {
-					cfg.Connect = func(ctx context.Context, _ *deploymentpb.Instance) (net.Conn, error) {
+					cfg.Connect = func(ctx context.Context, _ *deploymentpb.Instance, _ uint32) (net.Conn, error) {
 						return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", listener.Addr().String())
 					}
 				}

@@ -17,7 +17,7 @@ func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 }
 
-// http2Transport returns the transport for gRPC requests. The host of an address is the ID of an instance.
+// http2Transport returns the transport for gRPC requests. The host of an address is the ID of a backend.
 func (e *Edge) http2Transport() *http.Transport {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)

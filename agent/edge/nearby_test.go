@@ -15,8 +15,8 @@ type tunneled struct{ net.Conn }
 func TestRequestsStayOnTheMachineWhileItsInstanceServes(t *testing.T) {
 	c := newCluster(t, func(cfg *Config) {
 		connect := cfg.Connect
-		cfg.Connect = func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
-			conn, err := connect(ctx, instance)
+		cfg.Connect = func(ctx context.Context, instance *deploymentpb.Instance, _ uint32) (net.Conn, error) {
+			conn, err := connect(ctx, instance, 0)
 			if err != nil || instance.GetId() == "near" {
 				return conn, err
 			}

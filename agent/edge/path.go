@@ -6,21 +6,20 @@ import (
 	"slices"
 	"strings"
 
-	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
 	"waypoint/fsm/state"
 )
 
-// appAt returns the app that serves a path of a host, nil if there is no such path. The empty path is the host itself.
-func appAt(host *hostnamepb.Hostname, path string) *apppb.Ref {
+// entryAt returns where a path of a host leads, nil if there is no such path. The empty path is the host itself.
+func entryAt(host *hostnamepb.Hostname, path string) *hostnamepb.Hostname {
 	if path == "" {
-		return host.GetApp()
+		return host
 	}
 	i := slices.IndexFunc(host.GetPaths(), func(p *hostnamepb.Path) bool { return p.GetPath() == path })
 	if i < 0 {
 		return nil
 	}
-	return state.PathEntry(host, host.GetPaths()[i]).GetApp()
+	return state.PathEntry(host, host.GetPaths()[i])
 }
 
 // followPath changes to the route of the request's path, if the host has a route for the path. It returns a problem

@@ -54,6 +54,6 @@ func (e *Edge) findPortRoute(name string) *route {
 	}
 	r.port.spec = d.GetPorts()[at]
 	r.port.instances = int(d.GetInstances())
-	e.addBackends(r, tx, d)
+	e.addBackends(r, tx, d, 0)
 	return r
 }

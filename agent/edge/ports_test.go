@@ -44,7 +44,7 @@ func newPortCluster(t *testing.T, change func(*Config)) *portCluster {
 	c.ports = NewPorts(c.edge, PortsConfig{
 		Host: host,
 		Connect: func(ctx context.Context, instance *deploymentpb.Instance, _ uint32) (net.Conn, error) {
-			return c.connect(ctx, instance)
+			return c.connect(ctx, instance, 0)
 		},
 		Report: func(ctx context.Context, results []*commandpb.PortResult) error {
 			kind := &commandpb.Command_PortsReport{PortsReport: &commandpb.PortsReport{NodeId: c.NodeID, Ports: results}}

@@ -17,7 +17,7 @@ func TestDirectConnectionsAreNotProbed(t *testing.T) {
 	app, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must.NoError(t, err)
 	defer app.Close()
-	d := dialer{cfg: &Config{Connect: func(ctx context.Context, _ *deploymentpb.Instance) (net.Conn, error) {
+	d := dialer{cfg: &Config{Connect: func(ctx context.Context, _ *deploymentpb.Instance, _ uint32) (net.Conn, error) {
 		return loopback.Dial(ctx, uint32(app.Addr().(*net.TCPAddr).Port))
 	}}}
 	conn, err := d.dial(t.Context(), &backend{dials: make(chan struct{}, 1)}, nil)

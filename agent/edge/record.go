@@ -72,7 +72,7 @@ func (x *exchange) end(r *http.Request) {
 	}
 	instance := ""
 	if x.backend != nil {
-		instance = x.backend.id
+		instance = x.backend.instance.Load().GetId()
 	}
 	x.leave()
 	x.endUse()

@@ -2,6 +2,7 @@ package edge
 
 import (
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -96,7 +97,8 @@ func (e *Edge) findRoute(name string) *route {
 	r := &route{host: host, path: name[len(host):], changed: state.NewWatchSet()}
 	tx := e.cfg.Store.Read().Watch(r.changed)
 	hostname, sequence := tx.FindHost(host)
-	ref := appAt(hostname, r.path)
+	entry := entryAt(hostname, r.path)
+	ref := entry.GetApp()
 	if ref == nil || tx.IsTest(ref.GetProject(), ref.GetWorkspace()) {
 		r.problem = unknownHost(name)
 		return r
@@ -123,7 +125,7 @@ func (e *Edge) findRoute(name string) *route {
 	switch {
 	case d == nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
 		r.problem = noDeployment(name, sequence)
-	case inClusterDomain && !state.HasHostname(d), !state.Served(d):
+	case inClusterDomain && !state.HasHostname(d), !state.Served(d), !d.GetService().Declares(entry.GetPort()):
 		r.problem = unknownHost(name)
 	}
 	if r.problem != nil && r.held && !r.numbered {
@@ -135,19 +137,23 @@ func (e *Edge) findRoute(name string) *route {
 	}
 	r.log = e.log.Deployment(d.GetId())
 	r.private = r.private || (r.numbered && d.GetService().GetPrivate())
-	e.addBackends(r, tx, d)
+	port := entry.GetPort()
+	if d.GetService().IsMainPort(port) {
+		port = 0
+	}
+	e.addBackends(r, tx, d, port)
 	return r
 }
 
 // addBackends gives a new route the ready instances of a deployment, and the volumes that they may write to.
-// The caller has locked e.mu.
-func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
+// The port is backend.port. The caller has locked e.mu.
+func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment, port uint32) {
 	if r.held {
 		return
 	}
 	r.storage = storageOf(tx, d.GetApp(), r.changed)
 	r.changingSince = r.storage.reached.changingSince()
-	r.sleeper = e.sleeperOf(tx, d, r.storage.all)
+	r.sleeper = e.sleeperOf(tx, d, r.storage.all, port)
 	instances := tx.InstancesOfDeployment(d.GetId())
 	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
 	hasSurplus := len(instances) > int(d.GetInstances())
@@ -156,7 +162,7 @@ func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
 			continue
 		}
 		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {
-			r.backends = append(r.backends, e.backend(instance))
+			r.backends = append(r.backends, e.backend(instance, port))
 		}
 	}
 }
@@ -185,12 +191,16 @@ func (e *Edge) app(ref *apppb.Ref) *app {
 	return a
 }
 
-// backend returns the backend of an instance, and updates it with the instance's row.
+// backend returns the backend for a port of an instance, and updates it with the instance's row.
 // The caller has locked e.mu.
-func (e *Edge) backend(instance *deploymentpb.Instance) *backend {
-	b := e.backends[instance.GetId()]
+func (e *Edge) backend(instance *deploymentpb.Instance, port uint32) *backend {
+	id := instance.GetId()
+	if port != 0 {
+		id += "." + strconv.Itoa(int(port))
+	}
+	b := e.backends[id]
 	if b == nil {
-		b = &backend{id: instance.GetId(), dials: make(chan struct{}, maxDials)}
+		b = &backend{id: id, port: port, dials: make(chan struct{}, maxDials)}
 		e.backends[b.id] = b
 	}
 	b.update(instance)

@@ -28,7 +28,7 @@ type sleeper struct {
 }
 
 // sleeperOf returns nil for a deployment that never sleeps. The caller has locked e.mu.
-func (e *Edge) sleeperOf(tx *state.Tx, d *deploymentpb.Deployment, mounted volumes) *sleeper {
+func (e *Edge) sleeperOf(tx *state.Tx, d *deploymentpb.Deployment, mounted volumes, port uint32) *sleeper {
 	if e.cfg.Activity == nil || !tx.MaySleep(d) {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (e *Edge) sleeperOf(tx *state.Tx, d *deploymentpb.Deployment, mounted volum
 	}
 	for _, instance := range tx.AttachedInstances(d.GetId()) {
 		if !mounted.depose(instance.GetMachine()) {
-			s.attached = append(s.attached, e.backend(instance))
+			s.attached = append(s.attached, e.backend(instance, port))
 		}
 	}
 	return s

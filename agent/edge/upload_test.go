@@ -39,7 +39,7 @@ func TestAppsMayAnswerWithoutReadingUploads(t *testing.T) {
 	if !strings.Contains(got, "80 4xx") {
 		t.Error(got)
 	}
-	wait.For(t, limit, "the requests to end", func() bool { return c.edge.backend(c.Store.Read().Instance("i1")).requests.Load() == 0 })
+	wait.For(t, limit, "the requests to end", func() bool { return c.edge.backend(c.Store.Read().Instance("i1"), 0).requests.Load() == 0 })
 }
 
 func TestABrokenBodyIsTheClientsFault(t *testing.T) {

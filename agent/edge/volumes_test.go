@@ -152,7 +152,7 @@ func inBubble(t *testing.T, handler http.HandlerFunc, test func(*testing.T, *bub
 		b.cluster = unstarted(t, func(cfg *Config) {
 			cfg.Wait = 30 * time.Second
 			cfg.Confirm = b.writers.confirm
-			cfg.Connect = func(_ context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
+			cfg.Connect = func(_ context.Context, instance *deploymentpb.Instance, _ uint32) (net.Conn, error) {
 				b.dialed.Store(instance.GetMachine())
 				return appPort.dial()
 			}

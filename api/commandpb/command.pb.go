@@ -8520,7 +8520,7 @@ type LabelsReserve struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // what the job is for; without an app, it is for the whole workspace
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace
+	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace; since node version 6 also "APP:PORT"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8627,6 +8627,7 @@ type PathAdd struct {
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	App           *apppb.Ref             `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
+	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"` // of the app; 0: its main port. Since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8680,6 +8681,13 @@ func (x *PathAdd) GetApp() *apppb.Ref {
 		return x.App
 	}
 	return nil
+}
+
+func (x *PathAdd) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
 }
 
 type PathDelete struct {
@@ -12352,11 +12360,12 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04apps\x18\x03 \x03(\tR\x04apps\"K\n" +
 	"\x10HostnameRedirect\x127\n" +
-	"\bhostname\x18\x01 \x01(\v2\x1b.waypoint.hostname.HostnameR\bhostname\"V\n" +
+	"\bhostname\x18\x01 \x01(\v2\x1b.waypoint.hostname.HostnameR\bhostname\"j\n" +
 	"\aPathAdd\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12#\n" +
-	"\x03app\x18\x03 \x01(\v2\x11.waypoint.app.RefR\x03app\"4\n" +
+	"\x03app\x18\x03 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\"4\n" +
 	"\n" +
 	"PathDelete\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +

@@ -1122,6 +1122,7 @@ type Service struct {
 	// those of the image.
 	ImageHealth      *HealthCheck `protobuf:"bytes,800,opt,name=image_health,json=imageHealth,proto3" json:"image_health,omitempty"`
 	MaxEarlyFailures uint32       `protobuf:"varint,801,opt,name=max_early_failures,json=maxEarlyFailures,proto3" json:"max_early_failures,omitempty"` // see Deployment.early_failures; 0: no limit
+	ExtraPorts       []uint32     `protobuf:"varint,8,rep,packed,name=extra_ports,json=extraPorts,proto3" json:"extra_ports,omitempty"`                // that have URLs too; since node version 6
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1217,6 +1218,13 @@ func (x *Service) GetMaxEarlyFailures() uint32 {
 		return x.MaxEarlyFailures
 	}
 	return 0
+}
+
+func (x *Service) GetExtraPorts() []uint32 {
+	if x != nil {
+		return x.ExtraPorts
+	}
+	return nil
 }
 
 // HealthCheck is a check of an instance. Exactly one of http, tcp and command is set.
@@ -4657,19 +4665,20 @@ func (x *StatusRequest) GetProblems() bool {
 type AppStatus struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	App             *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Build           *Build                 `protobuf:"bytes,2,opt,name=build,proto3" json:"build,omitempty"`                                              // newest
-	Deployment      *Deployment            `protobuf:"bytes,3,opt,name=deployment,proto3" json:"deployment,omitempty"`                                    // the one that serves; else the newest that has instances, else the newest
-	Release         *Release               `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"`                                          // newest succeeded
-	Released        *Deployment            `protobuf:"bytes,5,opt,name=released,proto3" json:"released,omitempty"`                                        // the deployment that release points at
-	Summary         string                 `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`                                          // for display: "2 of 2 instances ready", "1 instance, no entrypoint: the platform runs it"
-	Healthy         bool                   `protobuf:"varint,8,opt,name=healthy,proto3" json:"healthy,omitempty"`                                         // the newest deployment succeeded and, if it has entrypoints, all its instances are ready
-	Urls            []string               `protobuf:"bytes,9,rep,name=urls,proto3" json:"urls,omitempty"`                                                // at which the cluster serves the app
-	Connected       uint32                 `protobuf:"varint,10,opt,name=connected,proto3" json:"connected,omitempty"`                                    // instances of the deployment that are connected
-	ConnectedOthers uint32                 `protobuf:"varint,11,opt,name=connected_others,json=connectedOthers,proto3" json:"connected_others,omitempty"` // those of other deployments that are not destroyed
-	Warnings        []string               `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`                                       // about its data and schedules, for display: "volume uploads: no backup for 3h (due every 1h)"
-	Site            *SiteStatus            `protobuf:"bytes,13,opt,name=site,proto3" json:"site,omitempty"`                                               // unset: requests at its URLs are just passed on
-	Machines        []string               `protobuf:"bytes,14,rep,name=machines,proto3" json:"machines,omitempty"`                                       // on which the connected instances of the deployment run, as far as known; sorted
-	Volumes         []*Volume              `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`                                         // of the project that they write to, where they are now
+	Build           *Build                 `protobuf:"bytes,2,opt,name=build,proto3" json:"build,omitempty"`                                                                                                   // newest
+	Deployment      *Deployment            `protobuf:"bytes,3,opt,name=deployment,proto3" json:"deployment,omitempty"`                                                                                         // the one that serves; else the newest that has instances, else the newest
+	Release         *Release               `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"`                                                                                               // newest succeeded
+	Released        *Deployment            `protobuf:"bytes,5,opt,name=released,proto3" json:"released,omitempty"`                                                                                             // the deployment that release points at
+	Summary         string                 `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`                                                                                               // for display: "2 of 2 instances ready", "1 instance, no entrypoint: the platform runs it"
+	Healthy         bool                   `protobuf:"varint,8,opt,name=healthy,proto3" json:"healthy,omitempty"`                                                                                              // the newest deployment succeeded and, if it has entrypoints, all its instances are ready
+	Urls            []string               `protobuf:"bytes,9,rep,name=urls,proto3" json:"urls,omitempty"`                                                                                                     // at which the cluster serves the app; those of its main port come first
+	UrlPorts        map[string]uint32      `protobuf:"bytes,16,rep,name=url_ports,json=urlPorts,proto3" json:"url_ports,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the app's port for each of urls that does not lead to its main port
+	Connected       uint32                 `protobuf:"varint,10,opt,name=connected,proto3" json:"connected,omitempty"`                                                                                         // instances of the deployment that are connected
+	ConnectedOthers uint32                 `protobuf:"varint,11,opt,name=connected_others,json=connectedOthers,proto3" json:"connected_others,omitempty"`                                                      // those of other deployments that are not destroyed
+	Warnings        []string               `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                            // about its data and schedules, for display: "volume uploads: no backup for 3h (due every 1h)"
+	Site            *SiteStatus            `protobuf:"bytes,13,opt,name=site,proto3" json:"site,omitempty"`                                                                                                    // unset: requests at its URLs are just passed on
+	Machines        []string               `protobuf:"bytes,14,rep,name=machines,proto3" json:"machines,omitempty"`                                                                                            // on which the connected instances of the deployment run, as far as known; sorted
+	Volumes         []*Volume              `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`                                                                                              // of the project that they write to, where they are now
 	Ports           []*PortStatus          `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`
 	Asleep          bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"`                       // the deployment sleeps, which does not make it unhealthy
 	Waking          bool                   `protobuf:"varint,461,opt,name=waking,proto3" json:"waking,omitempty"`                       // it has been woken, and it or an app that it calls is still starting
@@ -4760,6 +4769,13 @@ func (x *AppStatus) GetHealthy() bool {
 func (x *AppStatus) GetUrls() []string {
 	if x != nil {
 		return x.Urls
+	}
+	return nil
+}
+
+func (x *AppStatus) GetUrlPorts() map[string]uint32 {
+	if x != nil {
+		return x.UrlPorts
 	}
 	return nil
 }
@@ -5838,7 +5854,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"entrypoint\x12\x14\n" +
 	"\x05built\x18\x05 \x01(\tR\x05built\x12\x19\n" +
 	"\benv_port\x18\x06 \x01(\rR\aenvPort\x12!\n" +
-	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\x80\x03\n" +
+	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\xa7\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\bR\x06worker\x12\x1f\n" +
@@ -5850,7 +5866,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\vown_address\x18\a \x01(\bR\n" +
 	"ownAddress\x12D\n" +
 	"\fimage_health\x18\xa0\x06 \x01(\v2 .waypoint.deployment.HealthCheckR\vimageHealth\x12-\n" +
-	"\x12max_early_failures\x18\xa1\x06 \x01(\rR\x10maxEarlyFailures\"\xe0\x01\n" +
+	"\x12max_early_failures\x18\xa1\x06 \x01(\rR\x10maxEarlyFailures\x12%\n" +
+	"\vextra_ports\x18\b \x03(\rB\x04\x80\xe1\x18\x10R\n" +
+	"extraPorts\"\xe0\x01\n" +
 	"\vHealthCheck\x12\x19\n" +
 	"\x04http\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04http\x12\x10\n" +
 	"\x03tcp\x18\x02 \x01(\bR\x03tcp\x12$\n" +
@@ -6180,7 +6198,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
 	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\x12\x1b\n" +
-	"\bproblems\x18\xa6\x04 \x01(\bR\bproblems\"\xf8\x05\n" +
+	"\bproblems\x18\xa6\x04 \x01(\bR\bproblems\"\x80\a\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -6191,7 +6209,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\breleased\x18\x05 \x01(\v2\x1f.waypoint.deployment.DeploymentR\breleased\x12\x18\n" +
 	"\asummary\x18\a \x01(\tR\asummary\x12\x18\n" +
 	"\ahealthy\x18\b \x01(\bR\ahealthy\x12\x12\n" +
-	"\x04urls\x18\t \x03(\tR\x04urls\x12\x1c\n" +
+	"\x04urls\x18\t \x03(\tR\x04urls\x12I\n" +
+	"\turl_ports\x18\x10 \x03(\v2,.waypoint.deployment.AppStatus.UrlPortsEntryR\burlPorts\x12\x1c\n" +
 	"\tconnected\x18\n" +
 	" \x01(\rR\tconnected\x12)\n" +
 	"\x10connected_others\x18\v \x01(\rR\x0fconnectedOthers\x12\x1a\n" +
@@ -6203,7 +6222,10 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x17\n" +
 	"\x06waking\x18\xcd\x03 \x01(\bR\x06waking\x12:\n" +
 	"\n" +
-	"held_since\x18\xc6\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldSinceJ\x04\b\x06\x10\a\"\xed\x01\n" +
+	"held_since\x18\xc6\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x1a;\n" +
+	"\rUrlPortsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01J\x04\b\x06\x10\a\"\xed\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x1a\n" +
 	"\bpassword\x18\x01 \x01(\bR\bpassword\x12\x14\n" +
@@ -6389,7 +6411,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
@@ -6463,83 +6485,84 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*RestartResponse)(nil),           // 69: waypoint.deployment.RestartResponse
 	(*ScaleRequest)(nil),              // 70: waypoint.deployment.ScaleRequest
 	(*ScaleResponse)(nil),             // 71: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 72: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 73: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 74: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 75: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 76: waypoint.version.Build
+	nil,                               // 72: waypoint.deployment.AppStatus.UrlPortsEntry
+	(*apppb.Ref)(nil),                 // 73: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 74: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 75: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 76: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 77: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	72,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	73,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	73,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	74,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	74,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	72,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	73,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	75,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	73,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	74,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	14,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	13,  // 10: waypoint.deployment.Artifact.origin:type_name -> waypoint.deployment.Origin
-	73,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
+	74,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
 	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	75,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	76,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
 	16,  // 14: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
-	75,  // 15: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	75,  // 16: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	72,  // 17: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	76,  // 15: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	76,  // 16: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	73,  // 17: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	9,   // 18: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 19: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	73,  // 20: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 21: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	73,  // 22: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	74,  // 20: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 21: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	74,  // 22: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	15,  // 23: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
 	24,  // 24: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
 	23,  // 25: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
 	21,  // 26: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	74,  // 27: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	74,  // 28: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	75,  // 27: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	75,  // 28: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
 	38,  // 29: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
 	3,   // 30: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
 	20,  // 31: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	73,  // 32: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	74,  // 32: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
 	18,  // 33: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
 	19,  // 34: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
 	1,   // 35: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	75,  // 36: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	76,  // 36: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
 	2,   // 37: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	73,  // 38: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	72,  // 39: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	74,  // 38: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	73,  // 39: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
 	21,  // 40: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
 	4,   // 41: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	72,  // 42: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	73,  // 42: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
 	5,   // 43: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	75,  // 44: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	75,  // 45: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	76,  // 44: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	76,  // 45: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
 	25,  // 46: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	73,  // 47: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 48: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	72,  // 49: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	74,  // 47: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 48: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	73,  // 49: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
 	9,   // 50: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
 	0,   // 51: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	73,  // 52: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 53: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	74,  // 54: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	72,  // 55: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	74,  // 52: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 53: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	75,  // 54: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	73,  // 55: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
 	6,   // 56: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	76,  // 57: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	73,  // 58: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	73,  // 59: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	73,  // 60: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	73,  // 61: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	77,  // 57: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	74,  // 58: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	74,  // 59: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	74,  // 60: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	74,  // 61: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
 	29,  // 62: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
 	7,   // 63: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	73,  // 64: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	74,  // 64: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
 	28,  // 65: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
 	25,  // 66: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	73,  // 67: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	73,  // 68: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	72,  // 69: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	74,  // 67: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	74,  // 68: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	73,  // 69: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
 	9,   // 70: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
 	11,  // 71: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
 	10,  // 72: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
@@ -6547,11 +6570,11 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	12,  // 74: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
 	10,  // 75: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
 	12,  // 76: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	72,  // 77: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	73,  // 77: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
 	10,  // 78: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	72,  // 79: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	73,  // 79: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
 	12,  // 80: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	72,  // 81: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	73,  // 81: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
 	9,   // 82: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
 	15,  // 83: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
 	24,  // 84: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
@@ -6569,83 +6592,84 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	17,  // 96: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
 	12,  // 97: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
 	10,  // 98: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	72,  // 99: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	73,  // 99: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
 	17,  // 100: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	72,  // 101: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	73,  // 101: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
 	9,   // 102: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	26,  // 103: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
 	9,   // 104: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	26,  // 105: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	72,  // 106: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	73,  // 106: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
 	26,  // 107: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	72,  // 108: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	73,  // 108: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
 	27,  // 109: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	72,  // 110: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	72,  // 111: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	73,  // 110: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	73,  // 111: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
 	10,  // 112: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
 	17,  // 113: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
 	26,  // 114: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
 	17,  // 115: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	59,  // 116: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	25,  // 117: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	22,  // 118: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	73,  // 119: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	73,  // 120: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	58,  // 121: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	65,  // 122: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	63,  // 123: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	61,  // 124: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	62,  // 125: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 126: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	73,  // 127: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	72,  // 128: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	73,  // 129: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	64,  // 130: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	64,  // 131: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	72,  // 132: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	72,  // 133: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 134: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 135: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 136: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	30,  // 137: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	32,  // 138: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	34,  // 139: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	36,  // 140: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	39,  // 141: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	41,  // 142: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	43,  // 143: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	45,  // 144: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	47,  // 145: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	49,  // 146: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	51,  // 147: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	53,  // 148: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	55,  // 149: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	57,  // 150: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	70,  // 151: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	68,  // 152: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	66,  // 153: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	31,  // 154: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	33,  // 155: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	35,  // 156: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	37,  // 157: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	40,  // 158: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	42,  // 159: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	44,  // 160: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	46,  // 161: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	48,  // 162: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	50,  // 163: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	52,  // 164: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	54,  // 165: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	56,  // 166: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	60,  // 167: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	71,  // 168: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	69,  // 169: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	67,  // 170: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	154, // [154:171] is the sub-list for method output_type
-	137, // [137:154] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	72,  // 116: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	59,  // 117: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	25,  // 118: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	22,  // 119: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	74,  // 120: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	74,  // 121: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	58,  // 122: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	65,  // 123: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	63,  // 124: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	61,  // 125: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	62,  // 126: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 127: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	74,  // 128: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	73,  // 129: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	74,  // 130: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	64,  // 131: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	64,  // 132: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	73,  // 133: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	73,  // 134: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 135: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 136: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 137: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 138: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	32,  // 139: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	34,  // 140: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	36,  // 141: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	39,  // 142: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	41,  // 143: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	43,  // 144: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	45,  // 145: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	47,  // 146: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	49,  // 147: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	51,  // 148: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	53,  // 149: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	55,  // 150: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	57,  // 151: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	70,  // 152: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	68,  // 153: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	66,  // 154: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	31,  // 155: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	33,  // 156: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	35,  // 157: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	37,  // 158: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	40,  // 159: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	42,  // 160: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	44,  // 161: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	46,  // 162: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	48,  // 163: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	50,  // 164: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	52,  // 165: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	54,  // 166: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	56,  // 167: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	60,  // 168: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	71,  // 169: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	69,  // 170: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	67,  // 171: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	155, // [155:172] is the sub-list for method output_type
+	138, // [138:155] is the sub-list for method input_type
+	138, // [138:138] is the sub-list for extension type_name
+	138, // [138:138] is the sub-list for extension extendee
+	0,   // [0:138] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6659,7 +6683,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -89,6 +89,7 @@ type Hostname struct {
 	Paths         []*Path                  `protobuf:"bytes,6,rep,name=paths,proto3" json:"paths,omitempty"`       // in the state only, sorted; answers have a Hostname for each
 	Path          string                   `protobuf:"bytes,7,opt,name=path,proto3" json:"path,omitempty"`         // not in the state: the app serves only this path of the host
 	Site          *deploymentpb.SiteStatus `protobuf:"bytes,8,opt,name=site,proto3" json:"site,omitempty"`         // in answers only; unset: requests are just passed on
+	Port          uint32                   `protobuf:"varint,9,opt,name=port,proto3" json:"port,omitempty"`        // of the app; 0: its main port. Since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,12 +180,20 @@ func (x *Hostname) GetSite() *deploymentpb.SiteStatus {
 	return nil
 }
 
+func (x *Hostname) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 // Path leads the requests for a path of a host, and for all below it, to another app of the same project and workspace.
 type Path struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // "/api"
 	App           string                 `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"` // as in Hostname
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +247,13 @@ func (x *Path) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *Path) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
 }
 
 // Settings are those of the URL service of the whole cluster. In a change, fields that
@@ -611,6 +627,66 @@ func (x *AddHostnameRequest) GetRedirect() string {
 	return ""
 }
 
+type AddPortHostnameRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // as in AddHostnameRequest
+	App           *apppb.Ref             `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"` // of the app
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPortHostnameRequest) Reset() {
+	*x = AddPortHostnameRequest{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPortHostnameRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPortHostnameRequest) ProtoMessage() {}
+
+func (x *AddPortHostnameRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPortHostnameRequest.ProtoReflect.Descriptor instead.
+func (*AddPortHostnameRequest) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AddPortHostnameRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AddPortHostnameRequest) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *AddPortHostnameRequest) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 type AddHostnameResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hostname      *Hostname              `protobuf:"bytes,1,opt,name=hostname,proto3" json:"hostname,omitempty"`
@@ -620,7 +696,7 @@ type AddHostnameResponse struct {
 
 func (x *AddHostnameResponse) Reset() {
 	*x = AddHostnameResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[6]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +708,7 @@ func (x *AddHostnameResponse) String() string {
 func (*AddHostnameResponse) ProtoMessage() {}
 
 func (x *AddHostnameResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[6]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +721,7 @@ func (x *AddHostnameResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddHostnameResponse.ProtoReflect.Descriptor instead.
 func (*AddHostnameResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{6}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AddHostnameResponse) GetHostname() *Hostname {
@@ -664,7 +740,7 @@ type DeleteHostnameRequest struct {
 
 func (x *DeleteHostnameRequest) Reset() {
 	*x = DeleteHostnameRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[7]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +752,7 @@ func (x *DeleteHostnameRequest) String() string {
 func (*DeleteHostnameRequest) ProtoMessage() {}
 
 func (x *DeleteHostnameRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[7]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +765,7 @@ func (x *DeleteHostnameRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteHostnameRequest.ProtoReflect.Descriptor instead.
 func (*DeleteHostnameRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{7}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteHostnameRequest) GetName() string {
@@ -707,7 +783,7 @@ type DeleteHostnameResponse struct {
 
 func (x *DeleteHostnameResponse) Reset() {
 	*x = DeleteHostnameResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[8]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +795,7 @@ func (x *DeleteHostnameResponse) String() string {
 func (*DeleteHostnameResponse) ProtoMessage() {}
 
 func (x *DeleteHostnameResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[8]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +808,7 @@ func (x *DeleteHostnameResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteHostnameResponse.ProtoReflect.Descriptor instead.
 func (*DeleteHostnameResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{8}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{9}
 }
 
 type ListHostnamesRequest struct {
@@ -746,7 +822,7 @@ type ListHostnamesRequest struct {
 
 func (x *ListHostnamesRequest) Reset() {
 	*x = ListHostnamesRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[9]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +834,7 @@ func (x *ListHostnamesRequest) String() string {
 func (*ListHostnamesRequest) ProtoMessage() {}
 
 func (x *ListHostnamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[9]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +847,7 @@ func (x *ListHostnamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHostnamesRequest.ProtoReflect.Descriptor instead.
 func (*ListHostnamesRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{9}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListHostnamesRequest) GetApp() *apppb.Ref {
@@ -805,7 +881,7 @@ type ListHostnamesResponse struct {
 
 func (x *ListHostnamesResponse) Reset() {
 	*x = ListHostnamesResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[10]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +893,7 @@ func (x *ListHostnamesResponse) String() string {
 func (*ListHostnamesResponse) ProtoMessage() {}
 
 func (x *ListHostnamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[10]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +906,7 @@ func (x *ListHostnamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHostnamesResponse.ProtoReflect.Descriptor instead.
 func (*ListHostnamesResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{10}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListHostnamesResponse) GetHostnames() []*Hostname {
@@ -855,7 +931,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[11]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +943,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[11]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +956,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{11}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{12}
 }
 
 type GetSettingsResponse struct {
@@ -892,7 +968,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[12]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +980,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[12]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +993,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{12}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -939,7 +1015,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[13]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1027,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[13]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1040,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{13}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetSettingsRequest) GetSettings() *Settings {
@@ -997,7 +1073,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[14]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1085,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[14]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1098,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{14}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -1043,7 +1119,7 @@ type GetURLRequest struct {
 
 func (x *GetURLRequest) Reset() {
 	*x = GetURLRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[15]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1131,7 @@ func (x *GetURLRequest) String() string {
 func (*GetURLRequest) ProtoMessage() {}
 
 func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[15]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1144,7 @@ func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLRequest.ProtoReflect.Descriptor instead.
 func (*GetURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{15}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetURLRequest) GetApp() *apppb.Ref {
@@ -1101,7 +1177,7 @@ type GetURLResponse struct {
 
 func (x *GetURLResponse) Reset() {
 	*x = GetURLResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[16]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1189,7 @@ func (x *GetURLResponse) String() string {
 func (*GetURLResponse) ProtoMessage() {}
 
 func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[16]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1202,7 @@ func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLResponse.ProtoReflect.Descriptor instead.
 func (*GetURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{16}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetURLResponse) GetUrl() string {
@@ -1140,14 +1216,14 @@ type ReserveURLsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // what the job is for; without an app, it is for the whole workspace
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace
+	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace; "APP:PORT" for an extra port
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReserveURLsRequest) Reset() {
 	*x = ReserveURLsRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1235,7 @@ func (x *ReserveURLsRequest) String() string {
 func (*ReserveURLsRequest) ProtoMessage() {}
 
 func (x *ReserveURLsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1248,7 @@ func (x *ReserveURLsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveURLsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveURLsRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{17}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReserveURLsRequest) GetApp() *apppb.Ref {
@@ -1206,7 +1282,7 @@ type ReserveURLsResponse struct {
 
 func (x *ReserveURLsResponse) Reset() {
 	*x = ReserveURLsResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1294,7 @@ func (x *ReserveURLsResponse) String() string {
 func (*ReserveURLsResponse) ProtoMessage() {}
 
 func (x *ReserveURLsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1307,7 @@ func (x *ReserveURLsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveURLsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveURLsResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{18}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReserveURLsResponse) GetUrls() []string {
@@ -1258,7 +1334,7 @@ type AddCertificateRequest struct {
 
 func (x *AddCertificateRequest) Reset() {
 	*x = AddCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1346,7 @@ func (x *AddCertificateRequest) String() string {
 func (*AddCertificateRequest) ProtoMessage() {}
 
 func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1359,7 @@ func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateRequest.ProtoReflect.Descriptor instead.
 func (*AddCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{19}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AddCertificateRequest) GetChain() []byte {
@@ -1310,7 +1386,7 @@ type AddCertificateResponse struct {
 
 func (x *AddCertificateResponse) Reset() {
 	*x = AddCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1398,7 @@ func (x *AddCertificateResponse) String() string {
 func (*AddCertificateResponse) ProtoMessage() {}
 
 func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1411,7 @@ func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateResponse.ProtoReflect.Descriptor instead.
 func (*AddCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{20}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AddCertificateResponse) GetCertificate() *Certificate {
@@ -1361,7 +1437,7 @@ type DeleteCertificateRequest struct {
 
 func (x *DeleteCertificateRequest) Reset() {
 	*x = DeleteCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1449,7 @@ func (x *DeleteCertificateRequest) String() string {
 func (*DeleteCertificateRequest) ProtoMessage() {}
 
 func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1462,7 @@ func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteCertificateRequest) GetName() string {
@@ -1404,7 +1480,7 @@ type DeleteCertificateResponse struct {
 
 func (x *DeleteCertificateResponse) Reset() {
 	*x = DeleteCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1492,7 @@ func (x *DeleteCertificateResponse) String() string {
 func (*DeleteCertificateResponse) ProtoMessage() {}
 
 func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1505,7 @@ func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
 }
 
 type ListCertificatesRequest struct {
@@ -1442,7 +1518,7 @@ type ListCertificatesRequest struct {
 
 func (x *ListCertificatesRequest) Reset() {
 	*x = ListCertificatesRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1530,7 @@ func (x *ListCertificatesRequest) String() string {
 func (*ListCertificatesRequest) ProtoMessage() {}
 
 func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1543,7 @@ func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ListCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListCertificatesRequest) GetPageSize() uint32 {
@@ -1494,7 +1570,7 @@ type ListCertificatesResponse struct {
 
 func (x *ListCertificatesResponse) Reset() {
 	*x = ListCertificatesResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1582,7 @@ func (x *ListCertificatesResponse) String() string {
 func (*ListCertificatesResponse) ProtoMessage() {}
 
 func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1595,7 @@ func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ListCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListCertificatesResponse) GetCertificates() []*Certificate {
@@ -1547,7 +1623,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1635,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1648,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{25}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -1598,7 +1674,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1686,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1699,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{26}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -1637,7 +1713,7 @@ var File_api_hostnamepb_hostname_proto protoreflect.FileDescriptor
 
 const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/hostnamepb/hostname.proto\x12\x11waypoint.hostname\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x02\n" +
+	"\x1dapi/hostnamepb/hostname.proto\x12\x11waypoint.hostname\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x02\n" +
 	"\bHostname\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x129\n" +
@@ -1647,12 +1723,14 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\bredirect\x18\x05 \x01(\tR\bredirect\x12-\n" +
 	"\x05paths\x18\x06 \x03(\v2\x17.waypoint.hostname.PathR\x05paths\x12\x12\n" +
 	"\x04path\x18\a \x01(\tR\x04path\x123\n" +
-	"\x04site\x18\b \x01(\v2\x1f.waypoint.deployment.SiteStatusR\x04site\"g\n" +
+	"\x04site\x18\b \x01(\v2\x1f.waypoint.deployment.SiteStatusR\x04site\x12\x12\n" +
+	"\x04port\x18\t \x01(\rR\x04port\"{\n" +
 	"\x04Path\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x129\n" +
 	"\n" +
-	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\x92\x03\n" +
+	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x12\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\"\x92\x03\n" +
 	"\bSettings\x12\x1b\n" +
 	"\x06domain\x18\x01 \x01(\tH\x00R\x06domain\x88\x01\x01\x12\x15\n" +
 	"\x03off\x18\x02 \x01(\bH\x01R\x03off\x88\x01\x01\x121\n" +
@@ -1696,7 +1774,11 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\x12AddHostnameRequest\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x04R\x04name\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1a\n" +
-	"\bredirect\x18\x03 \x01(\tR\bredirect\"N\n" +
+	"\bredirect\x18\x03 \x01(\tR\bredirect\"l\n" +
+	"\x16AddPortHostnameRequest\x12\x19\n" +
+	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x04R\x04name\x12#\n" +
+	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\"N\n" +
 	"\x13AddHostnameResponse\x127\n" +
 	"\bhostname\x18\x01 \x01(\v2\x1b.waypoint.hostname.HostnameR\bhostname\"2\n" +
 	"\x15DeleteHostnameRequest\x12\x19\n" +
@@ -1757,9 +1839,12 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\rChallengeType\x12\x17\n" +
 	"\x13CHALLENGE_TYPE_HTTP\x10\x00\x12\x1b\n" +
 	"\x17CHALLENGE_TYPE_TLS_ALPN\x10\x01\x12\x16\n" +
-	"\x12CHALLENGE_TYPE_DNS\x10\x022\xd0\t\n" +
+	"\x12CHALLENGE_TYPE_DNS\x10\x022\xc3\n" +
+	"\n" +
 	"\x0fHostnameService\x12i\n" +
 	"\vAddHostname\x12%.waypoint.hostname.AddHostnameRequest\x1a&.waypoint.hostname.AddHostnameResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04\x12q\n" +
+	"\x0fAddPortHostname\x12).waypoint.hostname.AddPortHostnameRequest\x1a&.waypoint.hostname.AddHostnameResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12r\n" +
 	"\x0eDeleteHostname\x12(.waypoint.hostname.DeleteHostnameRequest\x1a).waypoint.hostname.DeleteHostnameResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12r\n" +
@@ -1797,7 +1882,7 @@ func file_api_hostnamepb_hostname_proto_rawDescGZIP() []byte {
 }
 
 var file_api_hostnamepb_hostname_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(ChallengeType)(0),                // 0: waypoint.hostname.ChallengeType
 	(*Hostname)(nil),                  // 1: waypoint.hostname.Hostname
@@ -1806,82 +1891,86 @@ var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(*Certificate)(nil),               // 4: waypoint.hostname.Certificate
 	(*Challenge)(nil),                 // 5: waypoint.hostname.Challenge
 	(*AddHostnameRequest)(nil),        // 6: waypoint.hostname.AddHostnameRequest
-	(*AddHostnameResponse)(nil),       // 7: waypoint.hostname.AddHostnameResponse
-	(*DeleteHostnameRequest)(nil),     // 8: waypoint.hostname.DeleteHostnameRequest
-	(*DeleteHostnameResponse)(nil),    // 9: waypoint.hostname.DeleteHostnameResponse
-	(*ListHostnamesRequest)(nil),      // 10: waypoint.hostname.ListHostnamesRequest
-	(*ListHostnamesResponse)(nil),     // 11: waypoint.hostname.ListHostnamesResponse
-	(*GetSettingsRequest)(nil),        // 12: waypoint.hostname.GetSettingsRequest
-	(*GetSettingsResponse)(nil),       // 13: waypoint.hostname.GetSettingsResponse
-	(*SetSettingsRequest)(nil),        // 14: waypoint.hostname.SetSettingsRequest
-	(*SetSettingsResponse)(nil),       // 15: waypoint.hostname.SetSettingsResponse
-	(*GetURLRequest)(nil),             // 16: waypoint.hostname.GetURLRequest
-	(*GetURLResponse)(nil),            // 17: waypoint.hostname.GetURLResponse
-	(*ReserveURLsRequest)(nil),        // 18: waypoint.hostname.ReserveURLsRequest
-	(*ReserveURLsResponse)(nil),       // 19: waypoint.hostname.ReserveURLsResponse
-	(*AddCertificateRequest)(nil),     // 20: waypoint.hostname.AddCertificateRequest
-	(*AddCertificateResponse)(nil),    // 21: waypoint.hostname.AddCertificateResponse
-	(*DeleteCertificateRequest)(nil),  // 22: waypoint.hostname.DeleteCertificateRequest
-	(*DeleteCertificateResponse)(nil), // 23: waypoint.hostname.DeleteCertificateResponse
-	(*ListCertificatesRequest)(nil),   // 24: waypoint.hostname.ListCertificatesRequest
-	(*ListCertificatesResponse)(nil),  // 25: waypoint.hostname.ListCertificatesResponse
-	(*DrainRequest)(nil),              // 26: waypoint.hostname.DrainRequest
-	(*DrainResponse)(nil),             // 27: waypoint.hostname.DrainResponse
-	(*apppb.Ref)(nil),                 // 28: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 29: google.protobuf.Timestamp
-	(*deploymentpb.SiteStatus)(nil),   // 30: waypoint.deployment.SiteStatus
-	(*deploymentpb.Fence)(nil),        // 31: waypoint.deployment.Fence
+	(*AddPortHostnameRequest)(nil),    // 7: waypoint.hostname.AddPortHostnameRequest
+	(*AddHostnameResponse)(nil),       // 8: waypoint.hostname.AddHostnameResponse
+	(*DeleteHostnameRequest)(nil),     // 9: waypoint.hostname.DeleteHostnameRequest
+	(*DeleteHostnameResponse)(nil),    // 10: waypoint.hostname.DeleteHostnameResponse
+	(*ListHostnamesRequest)(nil),      // 11: waypoint.hostname.ListHostnamesRequest
+	(*ListHostnamesResponse)(nil),     // 12: waypoint.hostname.ListHostnamesResponse
+	(*GetSettingsRequest)(nil),        // 13: waypoint.hostname.GetSettingsRequest
+	(*GetSettingsResponse)(nil),       // 14: waypoint.hostname.GetSettingsResponse
+	(*SetSettingsRequest)(nil),        // 15: waypoint.hostname.SetSettingsRequest
+	(*SetSettingsResponse)(nil),       // 16: waypoint.hostname.SetSettingsResponse
+	(*GetURLRequest)(nil),             // 17: waypoint.hostname.GetURLRequest
+	(*GetURLResponse)(nil),            // 18: waypoint.hostname.GetURLResponse
+	(*ReserveURLsRequest)(nil),        // 19: waypoint.hostname.ReserveURLsRequest
+	(*ReserveURLsResponse)(nil),       // 20: waypoint.hostname.ReserveURLsResponse
+	(*AddCertificateRequest)(nil),     // 21: waypoint.hostname.AddCertificateRequest
+	(*AddCertificateResponse)(nil),    // 22: waypoint.hostname.AddCertificateResponse
+	(*DeleteCertificateRequest)(nil),  // 23: waypoint.hostname.DeleteCertificateRequest
+	(*DeleteCertificateResponse)(nil), // 24: waypoint.hostname.DeleteCertificateResponse
+	(*ListCertificatesRequest)(nil),   // 25: waypoint.hostname.ListCertificatesRequest
+	(*ListCertificatesResponse)(nil),  // 26: waypoint.hostname.ListCertificatesResponse
+	(*DrainRequest)(nil),              // 27: waypoint.hostname.DrainRequest
+	(*DrainResponse)(nil),             // 28: waypoint.hostname.DrainResponse
+	(*apppb.Ref)(nil),                 // 29: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
+	(*deploymentpb.SiteStatus)(nil),   // 31: waypoint.deployment.SiteStatus
+	(*deploymentpb.Fence)(nil),        // 32: waypoint.deployment.Fence
 }
 var file_api_hostnamepb_hostname_proto_depIdxs = []int32{
-	28, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
-	29, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
+	29, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
+	30, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: waypoint.hostname.Hostname.paths:type_name -> waypoint.hostname.Path
-	30, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
-	29, // 4: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
-	29, // 5: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	29, // 6: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	29, // 7: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
-	29, // 8: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
+	31, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
+	30, // 4: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
+	30, // 5: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	30, // 6: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	30, // 7: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
+	30, // 8: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
 	0,  // 9: waypoint.hostname.Challenge.type:type_name -> waypoint.hostname.ChallengeType
-	28, // 10: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
-	1,  // 11: waypoint.hostname.AddHostnameResponse.hostname:type_name -> waypoint.hostname.Hostname
-	28, // 12: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
-	1,  // 13: waypoint.hostname.ListHostnamesResponse.hostnames:type_name -> waypoint.hostname.Hostname
-	3,  // 14: waypoint.hostname.GetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
-	3,  // 15: waypoint.hostname.SetSettingsRequest.settings:type_name -> waypoint.hostname.Settings
-	3,  // 16: waypoint.hostname.SetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
-	28, // 17: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
-	28, // 18: waypoint.hostname.ReserveURLsRequest.app:type_name -> waypoint.app.Ref
-	31, // 19: waypoint.hostname.ReserveURLsRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 20: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
-	4,  // 21: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
-	6,  // 22: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
-	8,  // 23: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
-	10, // 24: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
-	12, // 25: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
-	14, // 26: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
-	16, // 27: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
-	18, // 28: waypoint.hostname.HostnameService.ReserveURLs:input_type -> waypoint.hostname.ReserveURLsRequest
-	20, // 29: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
-	22, // 30: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
-	24, // 31: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
-	26, // 32: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
-	7,  // 33: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
-	9,  // 34: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
-	11, // 35: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
-	13, // 36: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
-	15, // 37: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
-	17, // 38: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
-	19, // 39: waypoint.hostname.HostnameService.ReserveURLs:output_type -> waypoint.hostname.ReserveURLsResponse
-	21, // 40: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
-	23, // 41: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
-	25, // 42: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
-	27, // 43: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
-	33, // [33:44] is the sub-list for method output_type
-	22, // [22:33] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	29, // 10: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
+	29, // 11: waypoint.hostname.AddPortHostnameRequest.app:type_name -> waypoint.app.Ref
+	1,  // 12: waypoint.hostname.AddHostnameResponse.hostname:type_name -> waypoint.hostname.Hostname
+	29, // 13: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
+	1,  // 14: waypoint.hostname.ListHostnamesResponse.hostnames:type_name -> waypoint.hostname.Hostname
+	3,  // 15: waypoint.hostname.GetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
+	3,  // 16: waypoint.hostname.SetSettingsRequest.settings:type_name -> waypoint.hostname.Settings
+	3,  // 17: waypoint.hostname.SetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
+	29, // 18: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
+	29, // 19: waypoint.hostname.ReserveURLsRequest.app:type_name -> waypoint.app.Ref
+	32, // 20: waypoint.hostname.ReserveURLsRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 21: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
+	4,  // 22: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
+	6,  // 23: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
+	7,  // 24: waypoint.hostname.HostnameService.AddPortHostname:input_type -> waypoint.hostname.AddPortHostnameRequest
+	9,  // 25: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
+	11, // 26: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
+	13, // 27: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
+	15, // 28: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
+	17, // 29: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
+	19, // 30: waypoint.hostname.HostnameService.ReserveURLs:input_type -> waypoint.hostname.ReserveURLsRequest
+	21, // 31: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
+	23, // 32: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
+	25, // 33: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
+	27, // 34: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
+	8,  // 35: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
+	8,  // 36: waypoint.hostname.HostnameService.AddPortHostname:output_type -> waypoint.hostname.AddHostnameResponse
+	10, // 37: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
+	12, // 38: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
+	14, // 39: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
+	16, // 40: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
+	18, // 41: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
+	20, // 42: waypoint.hostname.HostnameService.ReserveURLs:output_type -> waypoint.hostname.ReserveURLsResponse
+	22, // 43: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
+	24, // 44: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
+	26, // 45: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
+	28, // 46: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
+	35, // [35:47] is the sub-list for method output_type
+	23, // [23:35] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_api_hostnamepb_hostname_proto_init() }
@@ -1896,7 +1985,7 @@ func file_api_hostnamepb_hostname_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_hostnamepb_hostname_proto_rawDesc), len(file_api_hostnamepb_hostname_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	HostnameService_AddHostname_FullMethodName       = "/waypoint.hostname.HostnameService/AddHostname"
+	HostnameService_AddPortHostname_FullMethodName   = "/waypoint.hostname.HostnameService/AddPortHostname"
 	HostnameService_DeleteHostname_FullMethodName    = "/waypoint.hostname.HostnameService/DeleteHostname"
 	HostnameService_ListHostnames_FullMethodName     = "/waypoint.hostname.HostnameService/ListHostnames"
 	HostnameService_GetSettings_FullMethodName       = "/waypoint.hostname.HostnameService/GetSettings"
@@ -40,6 +41,9 @@ const (
 type HostnameServiceClient interface {
 	// AddHostname serves an app under a domain of the user's.
 	AddHostname(ctx context.Context, in *AddHostnameRequest, opts ...grpc.CallOption) (*AddHostnameResponse, error)
+	// AddPortHostname is AddHostname for one of the app's extra ports. It is a method of its own because a server before
+	// release 0.4 would ignore a new field, and send visitors to the main port.
+	AddPortHostname(ctx context.Context, in *AddPortHostnameRequest, opts ...grpc.CallOption) (*AddHostnameResponse, error)
 	// DeleteHostname removes a domain. A name that the cluster has assigned stays.
 	DeleteHostname(ctx context.Context, in *DeleteHostnameRequest, opts ...grpc.CallOption) (*DeleteHostnameResponse, error)
 	ListHostnames(ctx context.Context, in *ListHostnamesRequest, opts ...grpc.CallOption) (*ListHostnamesResponse, error)
@@ -71,6 +75,16 @@ func (c *hostnameServiceClient) AddHostname(ctx context.Context, in *AddHostname
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AddHostnameResponse)
 	err := c.cc.Invoke(ctx, HostnameService_AddHostname_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostnameServiceClient) AddPortHostname(ctx context.Context, in *AddPortHostnameRequest, opts ...grpc.CallOption) (*AddHostnameResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AddHostnameResponse)
+	err := c.cc.Invoke(ctx, HostnameService_AddPortHostname_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +197,9 @@ func (c *hostnameServiceClient) Drain(ctx context.Context, in *DrainRequest, opt
 type HostnameServiceServer interface {
 	// AddHostname serves an app under a domain of the user's.
 	AddHostname(context.Context, *AddHostnameRequest) (*AddHostnameResponse, error)
+	// AddPortHostname is AddHostname for one of the app's extra ports. It is a method of its own because a server before
+	// release 0.4 would ignore a new field, and send visitors to the main port.
+	AddPortHostname(context.Context, *AddPortHostnameRequest) (*AddHostnameResponse, error)
 	// DeleteHostname removes a domain. A name that the cluster has assigned stays.
 	DeleteHostname(context.Context, *DeleteHostnameRequest) (*DeleteHostnameResponse, error)
 	ListHostnames(context.Context, *ListHostnamesRequest) (*ListHostnamesResponse, error)
@@ -212,6 +229,9 @@ type UnimplementedHostnameServiceServer struct{}
 
 func (UnimplementedHostnameServiceServer) AddHostname(context.Context, *AddHostnameRequest) (*AddHostnameResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddHostname not implemented")
+}
+func (UnimplementedHostnameServiceServer) AddPortHostname(context.Context, *AddPortHostnameRequest) (*AddHostnameResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddPortHostname not implemented")
 }
 func (UnimplementedHostnameServiceServer) DeleteHostname(context.Context, *DeleteHostnameRequest) (*DeleteHostnameResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteHostname not implemented")
@@ -278,6 +298,24 @@ func _HostnameService_AddHostname_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostnameServiceServer).AddHostname(ctx, req.(*AddHostnameRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostnameService_AddPortHostname_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AddPortHostnameRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostnameServiceServer).AddPortHostname(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostnameService_AddPortHostname_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostnameServiceServer).AddPortHostname(ctx, req.(*AddPortHostnameRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -472,6 +510,10 @@ var HostnameService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AddHostname",
 			Handler:    _HostnameService_AddHostname_Handler,
+		},
+		{
+			MethodName: "AddPortHostname",
+			Handler:    _HostnameService_AddPortHostname_Handler,
 		},
 		{
 			MethodName: "DeleteHostname",

@@ -39,6 +39,8 @@ type Path struct {
 	App string `json:"app"`
 	// URL is the one in production, without a query.
 	URL string `json:"url"`
+	// Port is the extra port of the app that the URL leads to, or 0.
+	Port uint32 `json:"port,omitempty"`
 	// Production is from the servers' logs. Before and After are from the fork.
 	Production int  `json:"production"`
 	Before     int  `json:"before"`
@@ -109,9 +111,22 @@ func choose(app *deploymentpb.AppStatus, requests []*logspb.Request, limit int) 
 	})
 	var paths []Path
 	for _, address := range ranked[:min(len(ranked), limit)] {
-		paths = append(paths, Path{App: app.GetApp().GetApp(), URL: address, Production: statuses[address]})
+		paths = append(paths, Path{
+			App: app.GetApp().GetApp(), URL: address, Port: portAt(app, address), Production: statuses[address],
+		})
 	}
 	return paths
+}
+
+// portAt returns the extra port to which an address leads, or 0. The longest URL that it lies below decides.
+func portAt(app *deploymentpb.AppStatus, address string) uint32 {
+	longest := ""
+	for _, base := range app.GetUrls() {
+		if len(base) > len(longest) && strings.HasPrefix(address+"/", strings.TrimSuffix(base, "/")+"/") {
+			longest = base
+		}
+	}
+	return app.GetUrlPorts()[longest]
 }
 
 // originOf returns the scheme, host and port of the URL with a host, or else those of the first URL.

@@ -29,7 +29,7 @@ func Request(ctx context.Context, api execpb.ExecClient, fork *apppb.Ref, paths 
 		requests.Go(func() {
 			defer func() { <-slots }()
 			app := &apppb.Ref{Project: fork.GetProject(), App: p.App, Workspace: fork.GetWorkspace()}
-			statuses[i] = statusOf(ctx, api, app, p.URL)
+			statuses[i] = statusOf(ctx, api, app, p)
 		})
 	}
 	requests.Wait()
@@ -41,12 +41,12 @@ func Request(ctx context.Context, api execpb.ExecClient, fork *apppb.Ref, paths 
 
 // statusOf sends an instance the request that a server would send for a URL. The URL's host is only a header, and
 // redirects are not followed, so nothing reaches production.
-func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, address string) int {
+func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, p Path) int {
 	var forwarding task.WaitGroup
 	defer forwarding.Wait()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.URL, nil)
 	if err != nil {
 		return 0
 	}
@@ -58,7 +58,8 @@ func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, addres
 	req.URL.Scheme = "http"
 
 	near, far := net.Pipe()
-	forwarding.Go(func() { _ = exec.Forward(ctx, api, &execpb.ForwardOpen{App: app}, far) }) // The request fails with it.
+	open := &execpb.ForwardOpen{App: app, Port: p.Port}
+	forwarding.Go(func() { _ = exec.Forward(ctx, api, open, far) }) // The request fails with it.
 	transport := &http.Transport{
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return near, nil },
 		DisableKeepAlives: true,

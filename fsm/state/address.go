@@ -71,7 +71,7 @@ func (tx *Tx) HostAtAddress() string {
 	var first *hostnamepb.Hostname
 	for _, h := range tx.Hostnames(nil) {
 		isEarlier := first == nil || h.GetCreatedAt().AsTime().Before(first.GetCreatedAt().AsTime())
-		if isEarlier && IsLabel(h.GetName()) && tx.serves(h) && !tx.IsPreview(h.GetApp()) {
+		if isEarlier && IsLabel(h.GetName()) && h.GetPort() == 0 && tx.serves(h) && !tx.IsPreview(h.GetApp()) {
 			first = h
 		}
 	}

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -27,9 +28,9 @@ func hostnameTable() *table[*hostnamepb.Hostname] {
 	}
 }
 
-// hostnameOfApp sorts the domains of an app before its label.
+// hostnameOfApp sorts the hostnames of an app by port, and the domains of a port before its label.
 func hostnameOfApp(k key, h *hostnamepb.Hostname) key {
-	k = k.ref(h.GetApp())
+	k = k.ref(h.GetApp()).num(uint64(h.GetPort()))
 	if IsLabel(h.GetName()) {
 		return k.num(1).str(h.GetName())
 	}
@@ -60,7 +61,7 @@ func (tx *Tx) Hostname(name string) *hostnamepb.Hostname {
 	return tx.tables.hostnames.get(tx, key{}.str(name))
 }
 
-// Hostnames lists hostnames by app and workspace, domains before the assigned label.
+// Hostnames lists hostnames by app, workspace and port, domains before the assigned label.
 func (tx *Tx) Hostnames(ref *apppb.Ref) []*hostnamepb.Hostname {
 	return first(tx.tables.hostnames.ascend(tx, "app", refPrefix(ref)), 0, func(h *hostnamepb.Hostname) bool {
 		return matches(ref, h.GetApp())
@@ -75,10 +76,15 @@ func (tx *Tx) URLSettings() *hostnamepb.Settings {
 	return set
 }
 
-// FreeLabel returns an unused label for an app in a workspace, or "" if the app has a label already.
-func (tx *Tx) FreeLabel(ref *apppb.Ref) string {
-	if tx.label(ref) != "" {
+// FreeLabel returns an unused label for a port of an app in a workspace, or "" if the port has a label already.
+// Port 0 is the main port.
+func (tx *Tx) FreeLabel(ref *apppb.Ref, port uint32) string {
+	if tx.label(ref, port) != "" {
 		return ""
+	}
+	if port != 0 {
+		ref = proto.CloneOf(ref)
+		ref.App += "-" + strconv.Itoa(int(port))
 	}
 	choices := labels(ref)
 	if tx.IsDisposable(ref.GetProject(), ref.GetWorkspace()) {
@@ -91,10 +97,10 @@ func (tx *Tx) FreeLabel(ref *apppb.Ref) string {
 	return choices[free]
 }
 
-// label returns the assigned label of an app in a workspace.
-func (tx *Tx) label(ref *apppb.Ref) string {
+// label returns the assigned label of a port of an app in a workspace.
+func (tx *Tx) label(ref *apppb.Ref, port uint32) string {
 	for h := range tx.tables.hostnames.ascend(tx, "app", key{}.ref(ref)) {
-		if IsLabel(h.GetName()) {
+		if IsLabel(h.GetName()) && h.GetPort() == port {
 			return h.GetName()
 		}
 	}
@@ -108,6 +114,8 @@ func (tx *Tx) HostOf(h *hostnamepb.Hostname) string {
 	serving := tx.ServingDeployment(h.GetApp())
 	switch {
 	case settings.GetOff() || serving != nil && !Served(serving):
+		return ""
+	case serving != nil && !serving.GetService().Declares(h.GetPort()):
 		return ""
 	case h.GetPath() != "":
 		return tx.HostOf(tx.Hostname(h.GetName()))
@@ -139,7 +147,7 @@ func (tx *Tx) FindHost(host string) (h *hostnamepb.Hostname, sequence uint64) {
 // HostOfDeployment returns the host of a deployment's own URL, "" if it has none.
 func (tx *Tx) HostOfDeployment(d *deploymentpb.Deployment) string {
 	settings := tx.URLSettings()
-	label := tx.label(d.GetApp())
+	label := tx.label(d.GetApp(), 0)
 	if settings.GetOff() || label == "" || !HasHostname(d) {
 		return ""
 	}

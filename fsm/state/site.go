@@ -49,7 +49,9 @@ func (tx *Tx) HostnamesAndPaths(ref *apppb.Ref) []*hostnamepb.Hostname {
 // PathEntry returns a path of a host as a hostname of the app that it leads to.
 func PathEntry(host *hostnamepb.Hostname, path *hostnamepb.Path) *hostnamepb.Hostname {
 	app := &apppb.Ref{Project: host.GetApp().GetProject(), App: path.GetApp(), Workspace: host.GetApp().GetWorkspace()}
-	return &hostnamepb.Hostname{Name: host.GetName(), Path: path.GetPath(), App: app, CreatedAt: path.GetCreatedAt()}
+	return &hostnamepb.Hostname{
+		Name: host.GetName(), Path: path.GetPath(), App: app, Port: path.GetPort(), CreatedAt: path.GetCreatedAt(),
+	}
 }
 
 // HostnameOf returns the hostname that a user means by its name or its host: "web" or "web.localhost".
@@ -74,7 +76,7 @@ func (tx *Tx) URLOf(h *hostnamepb.Hostname, url func(host string) string) string
 	return base + strings.TrimPrefix(h.GetPath(), "/")
 }
 
-// URLs returns the URLs at which an app in a workspace answers. URLs with a domain come first.
+// URLs returns the URLs at which an app in a workspace answers, in the order of Hostnames.
 func (tx *Tx) URLs(ref *apppb.Ref, url func(host string) string) (urls []string) {
 	for _, h := range tx.HostnamesAndPaths(ref) {
 		if text := tx.URLOf(h, url); text != "" && h.GetRedirect() == "" {
@@ -82,4 +84,19 @@ func (tx *Tx) URLs(ref *apppb.Ref, url func(host string) string) (urls []string)
 		}
 	}
 	return urls
+}
+
+// URLPorts returns the app's port for each result of URLs that does not lead to its main port.
+func (tx *Tx) URLPorts(ref *apppb.Ref, url func(host string) string) map[string]uint32 {
+	ports := map[string]uint32{}
+	service := tx.ServingDeployment(ref).GetService()
+	for _, h := range tx.HostnamesAndPaths(ref) {
+		if service.IsMainPort(h.GetPort()) {
+			continue
+		}
+		if text := tx.URLOf(h, url); text != "" {
+			ports[text] = h.GetPort()
+		}
+	}
+	return ports
 }

@@ -26,6 +26,9 @@ func (s *Service) CreateDeployment(
 	if err != nil {
 		return nil, err
 	}
+	if len(req.GetService().GetExtraPorts()) > 0 && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Unimplemented, deploymentpb.ExtraPortsNeedUpgrade)
+	}
 	create := &commandpb.DeploymentCreate{
 		Deployment: deployment,
 		Token:      entrypointToken(ctx, deployment, req.GetEntrypointSecretHash()),
@@ -61,6 +64,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 	}
 	if err := checkService(req.GetService()); err != nil {
 		return nil, err
+	}
+	if err := req.GetService().CheckExtraPorts(); err != nil {
+		return nil, errs.New(errs.Invalid, "the extra ports of %s: %w", refText(ref), err)
 	}
 	if err := checkSchedules(req); err != nil {
 		return nil, err

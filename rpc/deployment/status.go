@@ -54,6 +54,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		status := appStatus(tx, ref)
 		status.Warnings = report.Warnings(ref)
 		status.Urls = tx.URLs(ref, s.cfg.URL)
+		status.UrlPorts = tx.URLPorts(ref, s.cfg.URL)
 		status.Ports = tx.PortStatuses(ref)
 		status.Site = tx.Site(ref).Status()
 		if status.GetSite().GetMaintenanceSince() != nil {

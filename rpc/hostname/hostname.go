@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -62,11 +63,38 @@ func (s *Service) Register(r grpc.ServiceRegistrar) {
 func (s *Service) AddHostname(
 	ctx context.Context, req *hostnamepb.AddHostnameRequest,
 ) (*hostnamepb.AddHostnameResponse, error) {
+	return s.add(ctx, req, 0)
+}
+
+// AddPortHostname serves a port of an app under a domain of the user's or a path of a host.
+func (s *Service) AddPortHostname(
+	ctx context.Context, req *hostnamepb.AddPortHostnameRequest,
+) (*hostnamepb.AddHostnameResponse, error) {
+	if err := s.checkPort(ctx, req.GetPort()); err != nil {
+		return nil, err
+	}
+	return s.add(ctx, &hostnamepb.AddHostnameRequest{Name: req.GetName(), App: req.GetApp()}, req.GetPort())
+}
+
+// checkPort returns an error if no hostname can lead to a port. Port 0 is the main port.
+func (s *Service) checkPort(ctx context.Context, port uint32) error {
+	switch {
+	case port > 65535:
+		return errs.New(errs.Invalid, "%d is not a port from 1 to 65535", port)
+	case port != 0 && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6:
+		return errs.New(errs.Unimplemented, deploymentpb.ExtraPortsNeedUpgrade)
+	}
+	return nil
+}
+
+func (s *Service) add(
+	ctx context.Context, req *hostnamepb.AddHostnameRequest, port uint32,
+) (*hostnamepb.AddHostnameResponse, error) {
 	ref, err := names.Ref(req.GetApp())
 	if err != nil {
 		return nil, err
 	}
-	command, err := addCommand(req, ref)
+	command, err := addCommand(req, ref, port)
 	if err != nil {
 		return nil, err
 	}

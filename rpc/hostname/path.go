@@ -46,7 +46,7 @@ func reserved(c rune) bool {
 }
 
 // addCommand returns the command that adds a domain, a redirect or a path.
-func addCommand(req *hostnamepb.AddHostnameRequest, ref *apppb.Ref) (commandpb.Kind, error) {
+func addCommand(req *hostnamepb.AddHostnameRequest, ref *apppb.Ref, port uint32) (commandpb.Kind, error) {
 	host, path, err := hostAndPath(req.GetName())
 	switch {
 	case err != nil:
@@ -54,10 +54,10 @@ func addCommand(req *hostnamepb.AddHostnameRequest, ref *apppb.Ref) (commandpb.K
 	case path != "" && req.GetRedirect() != "":
 		return nil, errs.New(errs.Invalid, "only a whole domain can redirect: leave out %s", path)
 	case path != "":
-		return &commandpb.Command_PathAdd{PathAdd: &commandpb.PathAdd{Host: host, Path: path, App: ref}}, nil
+		return &commandpb.Command_PathAdd{PathAdd: &commandpb.PathAdd{Host: host, Path: path, App: ref, Port: port}}, nil
 	case req.GetRedirect() == "":
 		return &commandpb.Command_HostnameAdd{
-			HostnameAdd: &commandpb.HostnameAdd{Hostname: &hostnamepb.Hostname{Name: host, App: ref}},
+			HostnameAdd: &commandpb.HostnameAdd{Hostname: &hostnamepb.Hostname{Name: host, App: ref, Port: port}},
 		}, nil
 	}
 	target, err := domain(req.GetRedirect())

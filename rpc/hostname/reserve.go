@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -27,12 +28,18 @@ func (s *Service) ReserveURLs(
 	}
 	owner.Workspace = cmp.Or(owner.GetWorkspace(), names.DefaultWorkspace)
 	var refs []*apppb.Ref
-	for _, app := range req.GetApps() {
+	var ports []uint32
+	for _, target := range req.GetApps() {
+		app, port := deploymentpb.SplitAppPort(target)
+		if err := s.checkPort(ctx, port); err != nil {
+			return nil, err
+		}
 		ref, err := names.Ref(&apppb.Ref{Project: owner.GetProject(), App: app, Workspace: owner.GetWorkspace()})
 		if err != nil {
 			return nil, err
 		}
 		refs = append(refs, ref)
+		ports = append(ports, port)
 	}
 	reserve := &commandpb.LabelsReserve{App: owner, Fence: req.GetFence(), Apps: req.GetApps()}
 	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_LabelsReserve{LabelsReserve: reserve}); err != nil {
@@ -47,25 +54,28 @@ func (s *Service) ReserveURLs(
 	tx = tx.For(access.Everything())
 	answer := &hostnamepb.ReserveURLsResponse{}
 	for i, ref := range refs {
-		url, works := s.futureURL(tx, tx.HostsOwner(ref), i == 0)
+		url, works := s.futureURL(tx, tx.HostsOwner(ref), ports[i], i == 0)
+		if url == "" { // A rehearsal may bring a port that production lacks.
+			url, works = s.futureURL(tx, ref, ports[i], false)
+		}
 		if url == "" {
 			return nil, errs.New(errs.NotFound, "app %s has no hostname: add one with \"waypoint hostname add\"",
 				ref.GetApp())
 		}
 		if !works {
 			answer.Warnings = append(answer.Warnings,
-				"app "+ref.GetApp()+" has "+state.NeedsDomain+`, and then "waypoint up" again`)
+				"app "+req.GetApps()[i]+" has "+state.NeedsDomain+`, and then "waypoint up" again`)
 		}
 		answer.Urls = append(answer.Urls, url)
 	}
 	return answer, nil
 }
 
-// futureURL returns the URL that an app has when it is deployed, and whether visitors reach the app there. A domain of
+// futureURL returns the URL of an app's port once it is deployed, and whether visitors reach it there. A domain of
 // the app's own comes before its label. Of the apps whose labels are reserved together, the first is assigned first.
-func (s *Service) futureURL(tx *state.Tx, ref *apppb.Ref, isFirst bool) (url string, works bool) {
+func (s *Service) futureURL(tx *state.Tx, ref *apppb.Ref, port uint32, isFirst bool) (url string, works bool) {
 	for _, h := range tx.HostnamesAndPaths(ref) {
-		if h.GetRedirect() != "" {
+		if h.GetRedirect() != "" || h.GetPort() != port {
 			continue
 		}
 		host := h.GetName()
@@ -80,10 +90,10 @@ func (s *Service) futureURL(tx *state.Tx, ref *apppb.Ref, isFirst bool) (url str
 			return s.secureURL(tx, host) + path, true
 		case shown != "":
 			return shown + path, true
-		case isFirst && tx.HostAtAddress() == "" && tx.RemoteAddr(node).IsValid():
+		case isFirst && port == 0 && tx.HostAtAddress() == "" && tx.RemoteAddr(node).IsValid():
 			// No app answers at the servers' addresses yet, so this one will.
-			_, port, _ := net.SplitHostPort(cmp.Or(node.GetUrlHttpAddr(), node.GetUrlAddr()))
-			return addressURL(tx, tx.RemoteAddr(node), port) + path, true
+			_, listening, _ := net.SplitHostPort(cmp.Or(node.GetUrlHttpAddr(), node.GetUrlAddr()))
+			return addressURL(tx, tx.RemoteAddr(node), listening) + path, true
 		}
 		return "http://" + host + "/" + path, false
 	}

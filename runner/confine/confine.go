@@ -91,6 +91,7 @@ func adaptApp(app *projectfile.App, preview *plugin.Preview) {
 	if app.Deploy != nil && app.Deploy.Use != nil && app.Deploy.Use.Plugin == "local" {
 		// The processes of all workspaces share the ports of their machine.
 		plugin.LeaveOut(preview, "its fixed port, and must listen on PORT", &app.Service.Port)
+		plugin.LeaveOut(preview, "its extra ports", &app.Service.ExtraPorts)
 	}
 }
 

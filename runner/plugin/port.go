@@ -125,10 +125,12 @@ type Ports struct {
 	TCP []PublishedPort
 	// UDP has the ports that the platform must publish on the machines of the instances.
 	UDP []PublishedPort
+	// Extra has the ports of an instance that have URLs, besides its main port.
+	Extra []uint32 `json:",omitempty"`
 }
 
 // PublishedPort leads from the port Published of a machine to the port Target of an instance.
 type PublishedPort struct{ Target, Published int }
 
 // Any reports whether there are any ports.
-func (p Ports) Any() bool { return len(p.TCP) > 0 || len(p.UDP) > 0 }
+func (p Ports) Any() bool { return len(p.TCP) > 0 || len(p.UDP) > 0 || len(p.Extra) > 0 }

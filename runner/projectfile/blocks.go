@@ -90,7 +90,8 @@ type variableBlock struct {
 	// [secrets from other programs](../guides/secrets.md#read-a-secret-from-another-program). By default, none is run.
 	Command *hcl.Attribute `hcl:"command,optional"`
 	// URLOf names an app of the file, whose URL without a final slash is the value if no other source gives one. See
-	// [an app's own URL](../guides/urls.md#telling-an-app-its-url). It has no default.
+	// [an app's own URL](../guides/urls.md#telling-an-app-its-url). `"web:9001"` names one of the app's
+	// `extra_ports`. It has no default.
 	URLOf string `hcl:"url_of,optional"`
 	// HostOf is like `url_of`, for only the host in that URL, without a port. It has no default.
 	HostOf string `hcl:"host_of,optional"`

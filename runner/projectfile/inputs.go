@@ -28,7 +28,7 @@ func (l *loader) inputs(blocks []variableBlock) (list []Input) {
 		}
 	}
 	for _, block := range blocks {
-		if listed[block.Name] || block.Command != nil || block.addressedApp() != "" {
+		if listed[block.Name] || block.Command != nil || block.address() != "" {
 			continue
 		}
 		list = append(list, Input{

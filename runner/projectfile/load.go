@@ -142,6 +142,7 @@ func (l *loader) load(root *rootBlock) hcl.Diagnostics {
 	}
 	if !diags.HasErrors() { // An app with a mistake may be missing.
 		diags = append(diags, checkDependencies(l.project.Apps)...)
+		diags = append(diags, checkAddressedPorts(l.project, root.Variables)...)
 	}
 	l.project.Parallel, d = boolValue(root.Parallel, scope, false)
 	diags = append(diags, d...)

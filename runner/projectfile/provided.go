@@ -26,6 +26,7 @@ type Provider interface {
 	// Generate returns the values of all generated variables of the file, by name.
 	Generate(variables []Generated) (map[string]string, error)
 	// URLs returns the URLs that the wanted apps have or will have, by name. All are the apps of the file.
+	// A wanted name can also be "APP:PORT", for an extra port.
 	URLs(all, wanted []string) (map[string]string, error)
 	// Hide is told the values of sensitive variables before any expression can put them into an error.
 	Hide(secrets ...string)
@@ -43,7 +44,7 @@ type Generated struct {
 
 // isProvided reports whether the value of a variable may come from the Provider.
 func (b *variableBlock) isProvided() bool {
-	return b.Generate != "" || b.Command != nil || b.addressedApp() != ""
+	return b.Generate != "" || b.Command != nil || b.address() != ""
 }
 
 // isSecret reports whether the variable is sensitive by default, because of where its value comes from.

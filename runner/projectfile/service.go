@@ -21,6 +21,9 @@ type urlBlock struct {
 	// environment variable `PORT`.
 	Port      *int      `hcl:"port,optional"`
 	PortRange hcl.Range `hcl:"port,attr_value_range"`
+	// ExtraPorts lists further ports on which the app serves HTTP. Each gets
+	// [a URL of its own](../guides/urls.md#several-ports). It needs `port`. By default, there are none.
+	ExtraPorts []uint16 `hcl:"extra_ports,optional"`
 	// Loopback can be set to false so that the app does not
 	// [see its visitors as localhost](../guides/urls.md#the-address-of-connections). The default is true.
 	Loopback *bool `hcl:"loopback,optional"`
@@ -107,6 +110,13 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 					"The port must be from 1 to 65535."))
 			}
 			service.Port = uint32(*url.Port)
+		}
+		service.ExtraPorts = nil
+		for _, port := range url.ExtraPorts {
+			service.ExtraPorts = append(service.ExtraPorts, uint32(port))
+		}
+		if err := service.CheckExtraPorts(); err != nil {
+			diags = append(diags, hclfile.Invalid(at, "Invalid port", `In "extra_ports": `+err.Error()+"."))
 		}
 	}
 	if health != nil {

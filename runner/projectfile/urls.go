@@ -9,10 +9,18 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"waypoint/api/deploymentpb"
 )
 
-// addressedApp returns the app whose URL or host is the value of the variable, or "".
-func (b *variableBlock) addressedApp() string { return CanonicalName(cmp.Or(b.URLOf, b.HostOf)) }
+// address returns the "APP" or "APP:PORT" whose URL or host is the value of the variable, or "".
+func (b *variableBlock) address() string { return CanonicalName(cmp.Or(b.URLOf, b.HostOf)) }
+
+// appOf returns the app of an address.
+func appOf(address string) string {
+	app, _ := deploymentpb.SplitAppPort(address)
+	return app
+}
 
 // checkAddress returns an error if "url_of" or "host_of" does not fit the other attributes, or the apps of the file.
 func (b *variableBlock) checkAddress(apps []string) error {
@@ -20,8 +28,8 @@ func (b *variableBlock) checkAddress(apps []string) error {
 	if hasOtherSource || (b.URLOf != "" && b.HostOf != "") {
 		return errors.New(`set only one of "default", "generate", "command", "url_of" and "host_of"`)
 	}
-	if !slices.Contains(apps, b.addressedApp()) {
-		return fmt.Errorf("the file has no app %q; its apps: %s", b.addressedApp(), strings.Join(apps, ", "))
+	if app := appOf(b.address()); !slices.Contains(apps, app) {
+		return fmt.Errorf("the file has no app %q; its apps: %s", app, strings.Join(apps, ", "))
 	}
 	return nil
 }
@@ -35,23 +43,26 @@ func (l *loader) provideURLs(root *rootBlock, texts map[string]string) hcl.Diagn
 	}
 	var diags hcl.Diagnostics
 	var open []variableBlock
-	isWanted := map[string]bool{}
+	var wanted []string
 	for _, block := range root.Variables {
-		if block.addressedApp() == "" {
+		if block.address() == "" {
 			continue
 		}
 		if err := block.checkAddress(apps); err != nil {
 			diags = append(diags, block.invalid("Invalid variable", err))
 		} else if texts[block.Name] == "" {
 			open = append(open, block)
-			isWanted[block.addressedApp()] = true
+			wanted = append(wanted, block.address())
 		}
 	}
 	if diags.HasErrors() || len(open) == 0 {
 		return diags
 	}
 	// Apps get their names in the order of the file, as they would at their first deployment.
-	wanted := slices.DeleteFunc(slices.Clone(apps), func(app string) bool { return !isWanted[app] })
+	slices.SortFunc(wanted, func(a, b string) int {
+		return cmp.Or(slices.Index(apps, appOf(a))-slices.Index(apps, appOf(b)), strings.Compare(a, b))
+	})
+	wanted = slices.Compact(wanted)
 	var urls map[string]string
 	if l.options.Provider != nil {
 		var err error
@@ -62,9 +73,9 @@ func (l *loader) provideURLs(root *rootBlock, texts map[string]string) hcl.Diagn
 		l.project.URLs = urls
 	}
 	for _, block := range open {
-		text, isKnown := urls[block.addressedApp()]
+		text, isKnown := urls[block.address()]
 		if !isKnown {
-			text = "http://" + block.addressedApp() + ".localhost"
+			text = "http://" + strings.ReplaceAll(block.address(), ":", "-") + ".localhost"
 			l.project.Deferred = append(l.project.Deferred, block.Name)
 		}
 		texts[block.Name] = strings.TrimSuffix(text, "/")
@@ -73,4 +84,18 @@ func (l *loader) provideURLs(root *rootBlock, texts map[string]string) hcl.Diagn
 		}
 	}
 	return nil
+}
+
+// checkAddressedPorts reports the variables for the URL of a port that the app does not declare.
+func checkAddressedPorts(project *Project, variables []variableBlock) (diags hcl.Diagnostics) {
+	for _, block := range variables {
+		name, port := deploymentpb.SplitAppPort(block.address())
+		app := project.App(name)
+		if port == 0 || app == nil || app.Service.GetWorker() || slices.Contains(app.Service.GetExtraPorts(), port) {
+			continue
+		}
+		diags = append(diags, block.invalid("Invalid variable", fmt.Errorf(
+			`the "extra_ports" of app %q lack %d: add it there, or write %[1]q for the main port`, name, port)))
+	}
+	return diags
 }

@@ -157,6 +157,7 @@ var admitted = map[string]string{
 	"waypoint.deployment.InstanceService/Restart": "user",
 	"waypoint.deployment.InstanceService/Scale":   "user job",
 
+	"waypoint.hostname.HostnameService/AddPortHostname":   "user",
 	"waypoint.hostname.HostnameService/AddHostname":       "user",
 	"waypoint.hostname.HostnameService/DeleteHostname":    "user",
 	"waypoint.hostname.HostnameService/ListHostnames":     "user job",

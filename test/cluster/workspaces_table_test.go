@@ -112,6 +112,7 @@ var confinements = []struct {
 	{"HostnameService/GetURL", refuses, `deployment_id:"$PRIVATE"`},
 	{"HostnameService/ReserveURLs", refuses, `$FENCE $APP apps:"web"`},
 	{"HostnameService/Drain", refuses, `deployment_id:"$DEPLOYMENT"`},
+	{"HostnameService/AddPortHostname", refuses, `$APP name:"console.example.com" port:9001`},
 	{"HostnameService/AddHostname", refuses, `$APP name:"shop.example.com/api"`},
 	{"HostnameService/AddHostname", refuses, `$APP name:"new.example.com"`},
 	{"HostnameService/DeleteHostname", refuses, `name:"shop.example.com/api"`},

@@ -6,6 +6,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/projectpb"
+	"waypoint/client/prepare"
 	"waypoint/errs"
 )
 
@@ -13,10 +14,10 @@ import (
 type domainsPage struct {
 	Project *projectpb.Project
 	Domains []domainRow
-	// Name, App and Redirect are the fields for a new domain.
-	Name, App, Redirect string
-	Removing            string // the domain whose removal the user must confirm
-	Error               string
+	// Name, App, Port and Redirect are the fields for a new domain.
+	Name, App, Port, Redirect string
+	Removing                  string // the domain whose removal the user must confirm
+	Error                     string
 }
 
 type domainRow struct {
@@ -66,6 +67,7 @@ func submitDomains(v *view) (string, any, error) {
 	} else {
 		page.Name = strings.TrimSpace(form.Get("name"))
 		page.App = form.Get("app")
+		page.Port = strings.TrimSpace(form.Get("port"))
 		page.Redirect = strings.TrimSpace(form.Get("redirect"))
 		err = page.add(v)
 	}
@@ -77,11 +79,21 @@ func submitDomains(v *view) (string, any, error) {
 }
 
 func (p *domainsPage) add(v *view) error {
-	_, err := hostnamepb.NewHostnameServiceClient(v.changes()).AddHostname(v.ctx, &hostnamepb.AddHostnameRequest{
+	api := hostnamepb.NewHostnameServiceClient(v.changes())
+	request := &hostnamepb.AddHostnameRequest{
 		Name:     p.Name,
 		App:      &apppb.Ref{Project: p.Project.GetName(), App: p.App, Workspace: v.Workspace()},
 		Redirect: p.Redirect,
-	})
+	}
+	if p.Port == "" {
+		_, err := api.AddHostname(v.ctx, request)
+		return err
+	}
+	withPort, err := prepare.PortHostname(request, p.Port)
+	if err != nil {
+		return err
+	}
+	_, err = api.AddPortHostname(v.ctx, withPort)
 	return err
 }
 

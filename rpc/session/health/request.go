@@ -64,6 +64,9 @@ func hostsOf(tx *state.Tx, d *deploymentpb.Deployment) []string {
 	var hosts, assigned []string
 	if d != nil {
 		for _, h := range tx.Hostnames(tx.HostsOwner(d.GetApp())) {
+			if !d.GetService().IsMainPort(h.GetPort()) {
+				continue
+			}
 			if state.IsLabel(h.GetName()) {
 				assigned = append(assigned, h.GetName()+"."+tx.URLSettings().GetDomain())
 			} else {
