@@ -129,3 +129,16 @@ func TestOpenChoosesTheOnlyAppWithAURL(t *testing.T) {
 	answer(&hostnamepb.Hostname{App: db.GetApp(), Url: "http://db.test/"}, site)
 	w.Fails(cli.ExitUsage, "select one with -app", "open")
 }
+
+func TestAHostnameCanNameAPort(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteProject("shop", "web")
+	added := &hostnamepb.Hostname{Name: "ui.test", App: web(), Port: 81, Url: "http://ui.test/"}
+	w.Cluster.Answer(hostnames+"AddPortHostname", &hostnamepb.AddHostnameResponse{Hostname: added})
+	w.Prints("Added ui.test for shop/web:81: http://ui.test/\n", "hostname", "add", "-port=81", "ui.test")
+	if got := w.Cluster.Request(hostnames + "AddPortHostname").(*hostnamepb.AddPortHostnameRequest); got.GetPort() != 81 {
+		t.Errorf("the request is %v", got)
+	}
+	w.Fails(cli.ExitFailure, "is not a port", "hostname", "add", "-port=65617", "ui.test")
+	w.Fails(cli.ExitFailure, "leads to no port", "hostname", "add", "-port=81", "-redirect=shop.test", "ui.test")
+}

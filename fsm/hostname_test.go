@@ -103,3 +103,14 @@ func TestTheDomainOfTheClusterHoldsNoDomainsOfApps(t *testing.T) {
 		t.Errorf("the domain is %q", got)
 	}
 }
+
+func TestExtraPortsGetLabelsOnceAllServersKnowThem(t *testing.T) {
+	m := newOldShop(t)
+	for i, want := range []string{"[web]", "[web web-81 web-9001]"} {
+		m.ok(m.lead(&commandpb.NodeVersionRaise{Version: uint32(5 + i)}))
+		m.deploy(fmt.Sprint("d", i), shopRef(), &deploymentpb.Service{Port: 80, ExtraPorts: []uint32{9001, 81}})
+		if got := m.hostnames(shopRef()); got != want {
+			t.Errorf("version %d gives the names %s, want %s", 5+i, got, want)
+		}
+	}
+}

@@ -22,13 +22,14 @@ func (c *cluster) serveIn(workspace, app string) *apppb.Ref {
 	ref, id := &apppb.Ref{Project: "shop", App: app, Workspace: workspace}, ids.New()
 	c.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{app}}})
 	c.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
-		Deployment: &deploymentpb.Deployment{Id: id, App: ref, Entrypoint: true}, Token: &authpb.Token{Id: ids.New()},
+		Deployment: &deploymentpb.Deployment{Id: id, App: ref, Entrypoint: true, Service: withExtraPorts()}, Token: &authpb.Token{Id: ids.New()},
 	}})
 	c.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: id}})
-	c.start(id, id, func(w http.ResponseWriter, r *http.Request) {
+	server := c.start(id, id, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Robots-Tag", "all")
 		says(workspace)(w, r)
 	})
+	c.reachable(id+":81", server.Listener.Addr().String())
 	c.Do(&commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{Release: &deploymentpb.Release{Id: id, App: ref, DeploymentId: id}}})
 	c.Do(&commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{Id: id}})
 	return ref
@@ -38,7 +39,7 @@ func TestAPreviewIsServedOnceItIsPrepared(t *testing.T) {
 	c := newCluster(t, nil)
 	c.EmptyPreview("shop", 7, "anonymize")
 	c.rules(c.serveIn("pr-7", "web"), &hostnamepb.Rules{ErrorPage: "its own page"}, "")
-	hosts := []string{"web-pr-7.localhost", "web-pr-7--v1.localhost"}
+	hosts := []string{"web-pr-7.localhost", "web-pr-7--v1.localhost", "web-81-pr-7.localhost"}
 	for _, host := range hosts {
 		c.answers("503 The preview at "+host+" is not ready", host, "/")
 	}
@@ -76,7 +77,7 @@ func TestAPullRequestCannotOpenItsPreview(t *testing.T) {
 	c.answers("200 pr-7", "added-pr-7.localhost", "/")
 	isGuarded := func() {
 		t.Helper()
-		for _, host := range []string{"web-pr-7.localhost", "web-pr-7--v1.localhost", "added-pr-7.localhost"} {
+		for _, host := range []string{"web-pr-7.localhost", "web-pr-7--v1.localhost", "web-81-pr-7.localhost", "added-pr-7.localhost"} {
 			c.answers("401", host, "/", inside)
 			c.answers("401", host, "/", inside, asNobody)
 			c.answers("403", host, "/", outside, asBo)

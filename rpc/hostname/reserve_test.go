@@ -42,6 +42,16 @@ func TestReservedURLsStayWithTheirApps(t *testing.T) {
 	must.NoError(t, err)
 	expect(shop(web, "web", "idle"))("http://shop.test:9704/", "http://idle-shop.localhost:9704/")
 
+	expect(shop(web, "idle:81", "web:81"))("http://idle-81.localhost:9704/", "http://web-81.localhost:9704/")
+	idle := &apppb.Ref{Project: "shop", App: "idle", Workspace: "default"}
+	_, err = f.AddPortHostname(t.Context(), &hostnamepb.AddPortHostnameRequest{Name: "office.test", App: idle, Port: 81})
+	must.NoError(t, err)
+	expect(shop(web, "idle", "idle:81"))("http://idle-shop.localhost:9704/", "http://office.test:9704/")
+	_, err = f.AddPortHostname(t.Context(), &hostnamepb.AddPortHostnameRequest{Name: "debug.test", App: web, Port: 81})
+	if !errs.Is(err, errs.Conflict) {
+		t.Errorf("got %v for a port that the serving deployment does not declare", err)
+	}
+
 	if _, err := blog(web, "web"); err == nil {
 		t.Error("a job has reserved a name for another project")
 	}

@@ -37,3 +37,18 @@ func TestVariablesHaveTheURLsOfApps(t *testing.T) {
 		t.Errorf("got %v for an unknown app", err)
 	}
 }
+
+func TestMistakesAboutExtraPorts(t *testing.T) {
+	for block, want := range map[string]string{
+		"port = 80":                         `the "extra_ports" of app "x" lack 81`,
+		"extra_ports = [81]":                `set "port"`,
+		"port = 80\nextra_ports = [81, 81]": "name it only once",
+		"port = 80\nextra_ports = [81, 0]":  "0 is not a port",
+		"port = 80\nextra_ports = [65617]":  "65535",
+	} {
+		text := "project = \"p\"\nvariable \"v\" { url_of = \"x:81\" }\napp \"x\" {\nurl {\n" + block + "\n}\n}"
+		if _, err := LoadProject(write(t, text), Options{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", block, err, want)
+		}
+	}
+}
