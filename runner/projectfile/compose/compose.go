@@ -206,6 +206,7 @@ func (t *translator) translate() *Translation {
 	w.line("project = %s", quote(result.Name))
 	w.flag("parallel", len(result.Apps) > 1)
 	writeAtomic(t, &w)
+	t.addressExtraPorts()
 	result.Values = t.vars.declare(&w, t.input)
 	t.writeVolumes(&w)
 	result.HostData = t.writeHostVolumes(&w)

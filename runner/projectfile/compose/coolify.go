@@ -64,6 +64,7 @@ func (r *reader) readCoolify(dir, text string, doc document, uses map[string]use
 	}
 	claims = append(claims, c.impliedClaims(claims)...)
 	c.addRoutes(claims, headerPort)
+	c.addBuiltInRoutes()
 	c.defineAddresses(claims)
 	for _, name := range slices.Sorted(maps.Keys(uses)) {
 		c.defineSecret(name)
@@ -272,12 +273,8 @@ func (c *coolify) defineAddresses(claims []coolifyClaim) {
 	owners := ownersOf(claims)
 	for _, address := range slices.Sorted(maps.Keys(owners)) {
 		owner := owners[address]
-		host := c.vars.hostOf(owner.service, "SERVICE_FQDN_"+owner.address, "SERVICE_URL_"+owner.address)
-		for _, found := range []*variable{host, host.supply.url} {
-			if c.mayDefine(found.name, c.uses) {
-				c.vars.byName[found.name] = c.vars.derived(found.name, c.vars.textOf(found)+owner.path)
-			}
-		}
+		c.defineAddress(owner, address, portOfAddress(owner, claims))
+		c.defineOtherPorts(owner, claims)
 	}
 	names := slices.Collect(maps.Keys(c.uses))
 	for _, claim := range claims {
@@ -291,6 +288,16 @@ func (c *coolify) defineAddresses(claims []coolifyClaim) {
 		}
 		if plain := c.vars.byName[strings.TrimSuffix(name, "_"+found[2])]; plain != nil && c.mayDefine(name, c.uses) {
 			c.vars.byName[name] = plain
+		}
+	}
+}
+
+// defineAddress defines the variables with a suffix, for the URL and the host of a port of the owner's service.
+func (c *coolify) defineAddress(owner coolifyClaim, suffix string, port uint32) {
+	host := c.vars.hostOf(owner.service, port, "SERVICE_FQDN_"+suffix, "SERVICE_URL_"+suffix)
+	for _, found := range []*variable{host, host.supply.url} {
+		if c.mayDefine(found.name, c.uses) {
+			c.vars.byName[found.name] = c.vars.derived(found.name, c.vars.textOf(found)+owner.path)
 		}
 	}
 }

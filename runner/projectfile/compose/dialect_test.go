@@ -31,7 +31,7 @@ func (describer) Generate(variables []projectfile.Generated) (map[string]string,
 func (describer) URLs(_, wanted []string) (map[string]string, error) {
 	urls := map[string]string{}
 	for _, app := range wanted {
-		urls[app] = "https://" + app + ".test:8443/"
+		urls[app] = "https://" + strings.ReplaceAll(app, ":", "-") + ".test:8443/"
 	}
 	return urls, nil
 }
@@ -111,8 +111,8 @@ func TestTemplateOfCoolify(t *testing.T) {
 	equal(t, "database", deployed(t, p, "db").StaticEnvironment,
 		map[string]string{"POSTGRES_DB": "notes", "POSTGRES_PASSWORD": password})
 	equal(t, "role", deployed(t, p, "worker").StaticEnvironment["ROLE"], "worker")
-	if !strings.Contains(said, "port 9001 gets no URL") {
-		t.Errorf("the second URL is dropped without a word: %s", said)
+	if !strings.Contains(said, "another URL, which leads to its port 9001") {
+		t.Errorf("the second URL is not mentioned: %s", said)
 	}
 }
 

@@ -170,8 +170,8 @@ func (d *dokploy) addRoutes(domains []dokployDomain, services map[string]documen
 		owner := owners[domain.Host]
 		if owner == "" {
 			owners[domain.Host] = service
-			d.values.addHost(domain.Host, service)
-		} else if owner != service && strings.Trim(domain.Path, "/") != "" {
+			d.values.addHost(domain.Host, service, r.port)
+		} else if strings.Trim(domain.Path, "/") != "" {
 			r.sharesHostOf, r.path = owner, domain.Path
 		}
 		d.dialect.routes[service] = append(d.dialect.routes[service], r)

@@ -52,7 +52,7 @@ func newDokployValues(vars *variables, declared map[string]any, environment map[
 }
 
 // addHost says that the text of a domain's host stands for the host of a service.
-func (v *dokployValues) addHost(text, service string) {
+func (v *dokployValues) addHost(text, service string, port uint32) {
 	found := dokployReference.FindStringSubmatch(text)
 	isVariable := found != nil && found[0] == text
 	name := service + "_domain"
@@ -60,7 +60,7 @@ func (v *dokployValues) addHost(text, service string) {
 		name = found[1]
 	}
 	name = v.freeName(name)
-	host := v.vars.textOf(v.vars.hostOf(service, name, v.freeName(name+"_url")))
+	host := v.vars.textOf(v.vars.hostOf(service, port, name, v.freeName(name+"_url")))
 	v.mainHost = cmp.Or(v.mainHost, host)
 	if isVariable {
 		v.done[dokployEntry{name: found[1]}] = &host

@@ -3,7 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -32,9 +32,9 @@ func (r portRun) text(first uint32) string {
 	return strings.TrimSuffix(text+"/"+r.protocol, "/tcp")
 }
 
-// portRuns puts together again the ranges that the library has expanded. It leaves out the TCP port web, and each
+// portRuns puts together again the ranges that the library has expanded. It leaves out the TCP ports web, and each
 // port that is published once more, as for IPv4 and IPv6.
-func portRuns(ports []types.ServicePortConfig, web uint32) (ranges []portRun) {
+func portRuns(ports []types.ServicePortConfig, web []uint32) (ranges []portRun) {
 	seen := map[portRun]bool{}
 	for _, p := range ports {
 		r := portRun{
@@ -43,15 +43,13 @@ func portRuns(ports []types.ServicePortConfig, web uint32) (ranges []portRun) {
 			count:      1,
 			protocol:   cmp.Or(p.Protocol, "tcp"),
 			isDeclared: p.AppProtocol != "",
-		}
-		if addr, err := netip.ParseAddr(p.HostIP); err == nil && !addr.IsUnspecified() {
-			r.address = p.HostIP
+			address:    onlyAddress(p),
 		}
 		key := portRun{published: r.published, protocol: r.protocol, address: r.address}
 		if r.published == 0 {
 			key.target = r.target
 		}
-		if seen[key] || (r.target == web && r.protocol == "tcp") {
+		if seen[key] || (slices.Contains(web, r.target) && r.protocol == "tcp") {
 			continue
 		}
 		seen[key] = true
@@ -73,14 +71,14 @@ func (r portRun) continuesWith(next portRun) bool {
 	return r == next
 }
 
-// writePorts writes a port block for each published port other than web, the port that gets the URL.
+// writePorts writes a port block for each published port that gets no URL. Web is the main port.
 func (s *service) writePorts(w *writer, web *types.ServicePortConfig) {
-	var webTarget uint32
+	var withURL []uint32
 	if web != nil {
-		webTarget = web.Target
+		withURL = append([]uint32{web.Target}, s.websites[s.config.Name].extra...)
 	}
 	var published []string
-	for _, r := range portRuns(s.config.Ports, webTarget) {
+	for _, r := range portRuns(s.config.Ports, withURL) {
 		where := []string{"ports", fmt.Sprint("~", r.target)}
 		if reason := s.whyPrivate(r); reason != "" {
 			s.warn("port "+r.text(r.target)+" is not published, because "+reason+

@@ -28,6 +28,8 @@ type supply struct {
 
 	// urlOf and hostOf name the service whose URL or host is the value.
 	urlOf, hostOf string
+	// port is the service's port that the template means. It may be 0.
+	port uint32
 	// url is the variable for the URL that belongs to the host.
 	url *variable
 }
@@ -63,9 +65,10 @@ func (v *variables) later(name string, from supply) *variable {
 	return &variable{name: name, value: value, set: true, supply: &from}
 }
 
-// hostOf returns the variable for the host of a service. Its supply has the variable for the URL.
-func (v *variables) hostOf(service, hostName, urlName string) *variable {
-	return v.later(hostName, supply{hostOf: service, url: v.later(urlName, supply{urlOf: service})})
+// hostOf returns the variable for the host of a service's port. Its supply has the variable for the URL.
+func (v *variables) hostOf(service string, port uint32, hostName, urlName string) *variable {
+	url := v.later(urlName, supply{urlOf: service, port: port})
+	return v.later(hostName, supply{hostOf: service, port: port, url: url})
 }
 
 // derived returns a variable whose value is a marked text. If that is a single reference, it is that variable.

@@ -18,6 +18,8 @@ const exposeSource = `"expose"`
 // website is the port of a service that gets the URL.
 type website struct {
 	port *types.ServicePortConfig
+	// extra has the further ports that get URLs.
+	extra []uint32
 	// route is nil if the port gets the URL because it is published.
 	route *route
 	// isGuess says that the files do not name the port, or do not tell that it speaks HTTP.
@@ -60,6 +62,9 @@ func (t *translator) chooseWebsites() {
 	}
 	for _, s := range services {
 		s.checkImpliedURL()
+		site := t.websites[s.config.Name]
+		site.extra = s.chooseExtraPorts(site.port)
+		t.websites[s.config.Name] = site
 	}
 }
 
@@ -115,7 +120,7 @@ func (s *service) chooseWebsite(labeled *route) website {
 	return website{port: published, isGuess: rank == maybeHTTP && !agrees && published.Target != s.checkedPort()}
 }
 
-// follow returns the website for the first of a service's routes that a URL can replace. It warns of the other routes.
+// follow returns the website for the first of a service's routes that a URL can replace. It warns of unfit routes.
 func (s *service) follow(routes []*route) (site website) {
 	for _, r := range routes {
 		port, isGuess := r.port, false
@@ -131,10 +136,6 @@ func (s *service) follow(routes []*route) (site website) {
 				`publish it in "ports", with "app_protocol: http" if it is that`, port, r.source))
 		case site.port == nil:
 			site = website{port: &types.ServicePortConfig{Target: port}, route: r, isGuess: isGuess}
-		case site.port.Target != port:
-			s.warn(fmt.Sprintf("port %d gets no URL from %s, because an app has one URL, which leads to port %d: "+
-				`publish it in "ports", and correct the variables that name its address`,
-				port, r.source, site.port.Target))
 		}
 	}
 	if r := site.route; r != nil && r.sharesHostOf != "" {
@@ -212,6 +213,7 @@ func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
 	where := []string{"ports", fmt.Sprint("~", port.Target)}
 	w.at = s.at(where...)
 	w.set("port", fmt.Sprint(port.Target))
+	s.writeExtraPorts(w)
 	addr, _ := netip.ParseAddr(port.HostIP) // A port without an address results in the invalid address.
 	switch {
 	case addr.IsLoopback():
@@ -232,10 +234,13 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		s.mayKeepLoopback = append(s.mayKeepLoopback, s.config.Name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if key == extraPortsKey {
+			continue
+		}
 		if !slices.Contains([]string{"loopback", "synchronous_reads", "synchronous_websockets"}, key) {
 			// This is no refusal, because release 0.3 has ignored the extension of a service.
-			s.warn(extension+" has no setting "+key+": use loopback, synchronous_reads or synchronous_websockets",
-				extension, key)
+			s.warn(extension+" has no setting "+key+
+				": use extra_ports, loopback, synchronous_reads or synchronous_websockets", extension, key)
 			continue
 		}
 		w.at = s.at(extension, key)
