@@ -66,6 +66,10 @@ const (
 	tokenWait        = 2 * time.Second              // how long reading the token's file may take
 )
 
+// argNoNewPrivileges is an argument instead of a variable, so that an entrypoint before release 0.4 fails and does not
+// ignore it.
+const argNoNewPrivileges = "--no-new-privileges"
+
 // Config is what an entrypoint is to do.
 type Config struct {
 	Argv []string // the child's command
@@ -107,10 +111,12 @@ type Connection struct {
 	ConnectError error
 }
 
-// Restrictions are what servers may not do.
+// Restrictions are what servers and the command may not do.
 type Restrictions struct {
 	DisableExec   bool // exec sessions are refused, and connections to ports other than the app's own
 	DisableDirect bool // a server on the same machine gets a tunnel like any other
+
+	NoNewPrivileges bool // setuid programs gain no privileges
 }
 
 // Streams are the standard streams of this process.
@@ -134,6 +140,10 @@ func DefaultConfig() Config {
 // missing command is an error. Anything else that is wrong leaves a configuration
 // with which the child runs.
 func (c Config) FromEnviron(argv, environ []string) (Config, error) {
+	if len(argv) > 0 && argv[0] == argNoNewPrivileges {
+		c.NoNewPrivileges = true
+		argv = argv[1:]
+	}
 	if len(argv) > 0 && argv[0] == "--" {
 		argv = argv[1:]
 	}

@@ -65,6 +65,9 @@ cluster cannot be reached. It does not get these variables:
 	b.WriteString(`
 Write 1 or true, 0 or false. An invalid value causes a warning and the default is
 used; only ` + EnvDisableExec + ` counts as true then.
+
+With ` + argNoNewPrivileges + ` as the first argument, setuid programs gain no privileges in
+COMMAND, exec sessions and health checks.
 `)
 	return b.String()
 }

@@ -31,6 +31,12 @@ const (
 // takes over all signals and waits of the process, so a process can call it only
 // once.
 func Run(ctx context.Context, cfg Config) int {
+	if cfg.NoNewPrivileges {
+		if err := child.ForbidNewPrivileges(); err != nil {
+			fmt.Fprintf(cfg.Stderr, "waypoint-entrypoint: not starting the command: %s: %v\n", argNoNewPrivileges, err)
+			return 1
+		}
+	}
 	if code, done := yieldToInit(cfg); done {
 		return code
 	}

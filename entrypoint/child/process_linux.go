@@ -74,3 +74,12 @@ func shellWaits() bool {
 // stopSelf stops our own process group, which is one job of the shell. It
 // returns when the shell has continued it.
 func stopSelf() { _ = syscall.Kill(0, syscall.SIGSTOP) }
+
+// ForbidNewPrivileges keeps all future descendants of this process from gaining privileges through setuid programs or
+// file capabilities. The kernel has this attribute for each thread, and any thread may start a process.
+func ForbidNewPrivileges() error {
+	if _, _, errno := syscall.AllThreadsSyscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0); errno != 0 {
+		return errno
+	}
+	return nil
+}

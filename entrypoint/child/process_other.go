@@ -14,6 +14,9 @@ import (
 // BecomeSubreaper fails on this system.
 func BecomeSubreaper() error { return errors.New("not supported on this system") }
 
+// ForbidNewPrivileges fails on this system.
+func ForbidNewPrivileges() error { return errors.ErrUnsupported }
+
 func childAttr(*os.File, bool) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func shellWaits() bool { return false }

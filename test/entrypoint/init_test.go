@@ -58,6 +58,8 @@ func TestInitSurroundings(t *testing.T) {
 			`grep -q 'CapEff:.*0000000000000000' /proc/self/status && grep -q 'CapBnd:.*0000000000000000' /proc/self/status`},
 		{"user 65534, no capabilities", launch{wrap: []string{"setpriv", "--bounding-set=-all", "--inh-caps=-all", "--no-new-privs",
 			"--reuid=65534", "--regid=65534", "--clear-groups"}}, `test "$(id -u)" = 65534 && grep -q 'NoNewPrivs:.*1' /proc/self/status`},
+		{"no new privileges", launch{wrap: []string{"sh", "-c", `exec "$0" --no-new-privileges "$@"`}},
+			`test "$(grep -h NoNewPrivs /proc/self/status /proc/$PPID/task/*/status | cut -f2 | sort -u)" = 1`},
 		{"standard output closed", launch{wrap: []string{"sh", "-c", `exec "$@" >&-`, "sh"}}, `true`},
 		{"standard streams closed", launch{wrap: []string{"sh", "-c", `exec "$@" <&- >&- 2>&-`, "sh"}}, `true`},
 	} {

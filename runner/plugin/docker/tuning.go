@@ -21,6 +21,7 @@ import (
 	"waypoint/internal/signals"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
 )
 
 // Tuning has settings of the containers that few apps need.
@@ -63,7 +64,8 @@ type Tuning struct {
 	// CapDrop lists Linux capabilities that are removed from Docker's usual set, or `"ALL"`. By default, none are
 	// removed.
 	CapDrop []string `hcl:"cap_drop,optional"`
-	// NoNewPrivileges keeps setuid programs from gaining privileges. In a swarm, it needs Docker 25 or newer.
+	// NoNewPrivileges keeps setuid programs from gaining privileges. In a swarm before Docker 25, the entrypoint does
+	// that, so it does not hold for `docker exec`.
 	// The default is false.
 	NoNewPrivileges bool `hcl:"no_new_privileges,optional"`
 	// Sysctls sets kernel parameters in the container's namespaces, by their names. By default, none are set.
@@ -241,13 +243,25 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 		c.Hosts = append(c.Hosts, addr+" "+name)
 	}
 	if t.NoNewPrivileges {
-		// An engine with an API before 1.44 would ignore the setting without an error.
-		minor, _ := strconv.Atoi(strings.TrimPrefix(apiVersion, "1."))
-		if minor < 44 {
-			return errs.New(errs.Invalid, `use "docker": no_new_privileges needs Docker 25 or later in a swarm: `+
-				`upgrade the engines, or remove it`)
-		}
+		return forbidNewPrivileges(c, apiVersion)
+	}
+	return nil
+}
+
+// forbidNewPrivileges applies no_new_privileges to a task. An engine with an API before 1.44 would ignore the setting
+// without an error, so the entrypoint applies it there.
+func forbidNewPrivileges(c *swarm.ContainerSpec, apiVersion string) error {
+	minor, _ := strconv.Atoi(strings.TrimPrefix(apiVersion, "1."))
+	argv := slices.Concat(c.Command, c.Args)
+	switch {
+	case minor >= 44:
 		c.Privileges = &swarm.Privileges{NoNewPrivileges: true}
+	case image.StartsEntrypoint(argv):
+		c.Command = []string{argv[0], "--no-new-privileges"}
+		c.Args = argv[1:]
+	default:
+		return errs.New(errs.Invalid, `use "docker": in a swarm, no_new_privileges needs the entrypoint or Docker 25: `+
+			`remove disable_entrypoint, or upgrade the engines`)
 	}
 	return nil
 }

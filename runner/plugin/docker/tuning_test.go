@@ -56,3 +56,15 @@ func TestTuningThatCannotWorkIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestEntrypointForbidsNewPrivilegesInAnOldSwarm(t *testing.T) {
+	for _, c := range []*swarm.ContainerSpec{
+		{Command: []string{"/waypoint-entrypoint", "app"}, Args: []string{"serve"}},
+		{Args: []string{"/waypoint-entrypoint", "app", "serve"}},
+	} {
+		err := forbidNewPrivileges(c, "1.41")
+		if got := strings.Join(append(c.Command, c.Args...), " "); err != nil || got != "/waypoint-entrypoint --no-new-privileges app serve" {
+			t.Errorf("the command is %q, %v", got, err)
+		}
+	}
+}
