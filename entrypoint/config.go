@@ -53,6 +53,7 @@ const (
 	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // a port that is forwarded to the child's port
 	EnvOwnAddress    = ownPrefix + "OWN_ADDRESS"    // visitors reach the child at this instance's address
 	EnvNoPort        = ownPrefix + "NO_PORT"        // the child gets no free port in PORT
+	EnvAppPort       = ownPrefix + "APP_PORT"       // the child's port, whatever PORT says
 	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
 	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces
 	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line

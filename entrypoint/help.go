@@ -39,6 +39,7 @@ func variables() []variable {
 		{EnvForwardPort, "a port to forward to that of COMMAND, once that is open; of several, the first that is not COMMAND's", "none", "3000"},
 		{EnvOwnAddress, "connect visitors with COMMAND at this instance's own address, and not at localhost", "false", "1"},
 		{EnvNoPort, "do not give COMMAND a free port if it has no PORT", "false", "1"},
+		{EnvAppPort, "the port on which COMMAND listens; PORT is then neither set nor read", "PORT", "80"},
 		{EnvNetwork, "the Docker network and subnet in which the names of apps are corrected in /etc/hosts", "none", "waypoint-shop-default,172.18.0.0/16"},
 		{EnvOwnNames, "names that lead to this container in its /etc/hosts, separated by spaces", "none", "web"},
 		{EnvGrantedFiles, "configuration files that root gives to this user with \"waypoint-entrypoint --own-hosts\", one in a line", "none", "/etc/app.conf"},

@@ -45,6 +45,10 @@ func (c *Config) readNetwork(environ []string) {
 	c.Network.Ports.OwnAddress = c.flag(environ, EnvOwnAddress, false)
 	c.Network.OwnNames = strings.Fields(child.Getenv(environ, EnvOwnNames))
 	c.Network.NoPort = c.flag(environ, EnvNoPort, false)
+	if ports := c.ports(environ, EnvAppPort); len(ports) > 0 {
+		c.Network.Ports.Fixed = ports[0]
+		c.Network.NoPort = true
+	}
 	if text := child.Getenv(environ, EnvNetwork); text != "" {
 		name, cidr, _ := strings.Cut(text, ",")
 		if subnet, err := netip.ParsePrefix(cidr); err == nil && name != "" && len(name) <= maxNetworkName {

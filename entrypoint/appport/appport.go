@@ -37,6 +37,8 @@ const (
 
 // Config says which ports matter besides PORT.
 type Config struct {
+	// Fixed takes the place of PORT, unless it is 0.
+	Fixed uint32
 	// Others are ports that may stand in for PORT while PORT is closed. The first of them that the app opens is used.
 	Others []uint32
 	// Forward are ports that may lead to the app's port once it is open. The first of them that differs from the app's
@@ -78,6 +80,10 @@ func New(cfg Config, report func(*entrypointpb.ChildState)) *Finder {
 
 // Report takes a new state of the child.
 func (f *Finder) Report(child *entrypointpb.ChildState) {
+	if f.cfg.Fixed != 0 {
+		child = proto.CloneOf(child)
+		child.Port = f.cfg.Fixed
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if child.GetPid() != f.child.GetPid() || child.GetStarts() != f.child.GetStarts() || f.child == nil {

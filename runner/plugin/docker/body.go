@@ -68,6 +68,9 @@ type Body struct {
 	// ProjectNetwork keeps the app out of the host's network, so that the [names of apps](../guides/docker.md#names)
 	// resolve even if the servers have only loopback addresses. The default is false.
 	ProjectNetwork bool `hcl:"project_network,optional" json:",omitempty"`
+	// PortOnDemand sets `PORT` only if the command, the health check or `static_environment` refers to it, and neither
+	// that nor the image has a value for it. It needs `service_port`, or `port` in the `url` block. The default is false.
+	PortOnDemand bool `hcl:"port_on_demand,optional" json:",omitempty"`
 	// NoPort is for an app without a URL. It leaves the variable `PORT` as the image and `static_environment` have it.
 	// The default is false.
 	NoPort    bool    `hcl:"no_port,optional" json:",omitempty"`
@@ -113,6 +116,9 @@ func (b *Body) complete(app plugin.App, port int) error {
 	if b.Replicas == nil {
 		one := 1
 		b.Replicas = &one
+	}
+	if b.PortOnDemand {
+		b.ServicePort = cmp.Or(b.ServicePort, port)
 	}
 	text, setsPort := b.StaticEnvironment[envPort]
 	if setsPort && b.ServicePort == 0 && !b.NoPort {

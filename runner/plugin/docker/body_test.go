@@ -97,3 +97,33 @@ func TestPort(t *testing.T) {
 		}
 	}
 }
+
+func TestPortOnDemand(t *testing.T) {
+	for _, c := range []struct {
+		command, check string
+		env            map[string]string
+		ofImage        int
+		want           string
+	}{
+		{command: "serve --db $DB_PORT $PORTAL"},
+		{command: "serve -p ${PORT:-3000}", want: "PORT=80"},
+		{command: "listen(process.env.PORT)", want: "PORT=80"},
+		{command: "serve -p $PORT", ofImage: 3000},
+		{check: "nc -z localhost $PORT", want: "PORT=80"},
+		{env: map[string]string{"FLAGS": "-p $PORT"}, want: "PORT=80"},
+		{env: map[string]string{"PORT": ""}, want: "PORT=80"},
+		{env: map[string]string{"PORT": ":3000"}, want: "PORT=:3000"},
+	} {
+		req := &plugin.DeployRequest{Entrypoint: plugin.Entrypoint{
+			HealthCommand: []string{c.check}, Binary: func(string, string) (string, error) { return "", nil },
+		}}
+		b := &Body{PortOnDemand: true, StaticEnvironment: c.env}
+		must.NoError(t, b.complete(req.App, 80))
+		l, err := newLaunch(req, b, imageSettings{command: []string{c.command}, ports: plugin.ImagePorts{Env: c.ofImage}}, false)
+		must.NoError(t, err)
+		got := slices.DeleteFunc(slices.Clone(l.env), func(entry string) bool { return !strings.HasPrefix(entry, "PORT") })
+		if strings.Join(got, " ") != c.want || slices.Contains(l.env, envAppPort+"=80") == (c.want == "PORT=80") {
+			t.Errorf("%+v: the environment is %q", c, l.env)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package docker
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,6 +73,11 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 			port = plugin.DefaultPort
 		}
 	}
+	withholdsPort := l.withholdsPort(req, body, image.ports)
+	if withholdsPort && underEntrypoint {
+		variables[envAppPort] = strconv.Itoa(port)
+		variables[plugin.EnvOtherPorts] = strconv.Itoa(port) // An image may contain an entrypoint before release 0.4.
+	}
 	if l.relay {
 		variables[envRelay] = relayDir
 	}
@@ -82,7 +88,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 			variables[envRestarted] = "1"
 		}
 	}
-	l.env = environment(req, body, port, variables)
+	l.env = environment(req, body, port, !body.NoPort && !withholdsPort, variables)
 	if err := l.setClass(req, body); err != nil {
 		return nil, err
 	}
@@ -136,6 +142,23 @@ func (l *launch) chooseNetwork(req *plugin.DeployRequest, body *Body, portTaken,
 		l.relay = asksForNetworks || portWouldClash || hasPorts || wouldEscape
 		l.hostNetwork = !l.relay
 	}
+}
+
+// portReference matches PORT as shells and other languages read it, but not names such as DB_PORT.
+var portReference = regexp.MustCompile(`\bPORT\b`)
+
+// withholdsPort reports whether port_on_demand leaves PORT as it is. Many images run a web server in front of a backend
+// that reads PORT, and the two must not get the same port.
+func (l *launch) withholdsPort(req *plugin.DeployRequest, body *Body, image plugin.ImagePorts) bool {
+	if !body.PortOnDemand || body.ServicePort == 0 {
+		return false
+	}
+	if value, isSet := body.StaticEnvironment[envPort]; isSet {
+		return value != ""
+	}
+	texts := slices.Concat(l.entrypoint, l.command, req.Entrypoint.HealthCommand)
+	texts = slices.AppendSeq(texts, maps.Values(body.StaticEnvironment))
+	return image.Env != 0 || !slices.ContainsFunc(texts, portReference.MatchString)
 }
 
 // choosePort returns PORT for an app whose project file names no port, and adds the entrypoint's variables about other
@@ -206,11 +229,11 @@ func (l *launch) exclusive(app plugin.App, body *Body, port int) ([]string, erro
 }
 
 // environment returns the variables that are added to those of the image. If port is 0, the entrypoint chooses a port.
-func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[string]string) []string {
+func environment(req *plugin.DeployRequest, body *Body, port int, setsPort bool, defaults map[string]string) []string {
 	all := maps.Clone(defaults)
 	maps.Copy(all, body.StaticEnvironment)
 	var env []string
-	if !body.NoPort {
+	if setsPort {
 		delete(all, envPort)
 		entry := envPort // A name without a value removes the image's variable.
 		if port != 0 {

@@ -80,8 +80,9 @@ type Tuning struct {
 }
 
 const (
-	envGrace  = "WAYPOINT_ENTRYPOINT_GRACE"
-	envNoPort = "WAYPOINT_ENTRYPOINT_NO_PORT"
+	envGrace   = "WAYPOINT_ENTRYPOINT_GRACE"
+	envAppPort = "WAYPOINT_ENTRYPOINT_APP_PORT"
+	envNoPort  = "WAYPOINT_ENTRYPOINT_NO_PORT"
 	// killMargin is how much longer than the entrypoint the engine waits before it kills an instance.
 	killMargin = 5 * time.Second
 )

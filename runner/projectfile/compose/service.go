@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,13 +110,7 @@ func duration(d time.Duration) string {
 func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *environment, storage *storage) {
 	c := s.config
 	w.set("project_network", "true")
-	w.flag("no_port", port == nil)
-	if text, ok := env.values["PORT"]; ok && port != nil {
-		w.set("service_port", fmt.Sprint(port.Target))
-		if text != fmt.Sprint(port.Target) {
-			s.warn(fmt.Sprintf("PORT becomes %d, the port that gets the requests", port.Target), "environment", "PORT")
-		}
-	}
+	s.writePortVariable(w, port, env)
 	if c.GetScale() != 1 {
 		w.set("replicas", strconv.Itoa(c.GetScale()))
 	}
@@ -147,6 +142,31 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 		s.writeLimits(w)
 	})
 	w.block("machine", func() { s.writeMachine(w) })
+}
+
+// writePortVariable writes whether the app gets the port of its URL, which may be nil, in PORT.
+func (s *service) writePortVariable(w *writer, port *types.ServicePortConfig, env *environment) {
+	text, hasValue := env.values["PORT"]
+	switch {
+	case port == nil:
+		w.flag("no_port", true)
+	case !s.options.Legacy.Has(s.config.Name):
+		// The platform looks for the other references, because only it knows the image.
+		isAskedFor := env.passed["PORT"] != "" || slices.ContainsFunc(s.config.Configs, s.readsPort)
+		w.flag("port_on_demand", hasValue || !isAskedFor)
+	case hasValue:
+		w.set("service_port", fmt.Sprint(port.Target))
+		if text != fmt.Sprint(port.Target) {
+			s.warn(fmt.Sprintf("PORT becomes %d, the port that gets the requests", port.Target), "environment", "PORT")
+		}
+	}
+}
+
+var portReference = regexp.MustCompile(`\$\{?PORT\b`)
+
+// readsPort reports whether the Compose file has the content of a config, and that content refers to PORT.
+func (s *service) readsPort(config types.ServiceConfigObjConfig) bool {
+	return portReference.MatchString(s.project.Configs[config.Source].Content)
 }
 
 func (s *service) writeCommand(w *writer) {
