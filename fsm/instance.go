@@ -177,6 +177,7 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 	}
 	if row.GetState() != old.GetState() {
 		countCompleted(o, row)
+		countEarlyFailure(o, row)
 	}
 	followBackend(o, row.GetApp())
 	return done(c.GetId()), nil

@@ -129,6 +129,9 @@ func (s *deployStage) plan(
 	}
 	choice.Apply(artifact)
 	s.origin = choice.Origin
+	if err := adoptImageHealth(ctx, s.appPipeline, artifact); err != nil {
+		return nil, nil, nil, err
+	}
 	req := &plugin.DeployRequest{
 		App:        s.pluginApp(),
 		Body:       confine.Steady(s.pluginApp(), body),
@@ -170,6 +173,10 @@ func (s *deployStage) deployArtifact(
 	}
 	if err != nil {
 		return nil, err
+	}
+	if s.app.Service.GetImageHealth() != nil && s.app.Service.GetHealth() == nil {
+		s.printf("Warning: the image of %s has no HEALTHCHECK, so it may count as ready too early: "+
+			"give it a health check.\n", s.app.Name)
 	}
 	if prepared := s.prepared[s.app.Name]; prepared != nil {
 		req.Prepared = prepared.image

@@ -288,6 +288,10 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 	if deployment.GetCompleted() > 0 && wanted == 0 {
 		return "completed"
 	}
+	if deployment.IsGivenUp() && len(countPhases(instances)) == 0 {
+		failures := amount.Count(deployment.GetEarlyFailures(), "early failure")
+		return "given up after " + failures + `: see "waypoint logs", and run "waypoint up" again`
+	}
 	if deployment.IsTask() {
 		return "the task has not completed yet"
 	}

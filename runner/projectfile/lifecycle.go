@@ -128,6 +128,8 @@ func (a *App) finishLifecycle(at hcl.Range) hcl.Diagnostics {
 		"The entrypoint stops and starts an app that sleeps. Remove disable_entrypoint, or idle.")
 	refuseIf(len(a.RestartWith) > MaxRestartWith, "Too many apps",
 		fmt.Sprintf("restart_with can name at most %d apps.", MaxRestartWith))
+	refuseIf(a.Service.GetMaxEarlyFailures() > 0 && !a.MayExit, "Limit for an app that keeps running",
+		"Only an app that may exit is given up. Add may_exit = true, or remove max_early_failures.")
 	if !a.Task {
 		return diags
 	}
@@ -136,7 +138,7 @@ func (a *App) finishLifecycle(at hcl.Range) hcl.Diagnostics {
 	refuseIf(a.Idle != nil, invalid, "A task ends by itself, so it cannot sleep. Remove idle.")
 	refuseIf(a.MayExit, invalid, "A task must exit, so it cannot have may_exit. Remove one of the two.")
 	refuseIf(a.Service.GetPort() != 0 || len(a.Ports) > 0, invalid, "A task takes no requests. Remove its ports.")
-	refuseIf(a.Service.GetHealth() != nil, invalid,
+	refuseIf(a.Service.GetHealth() != nil || a.Service.GetImageHealth() != nil, invalid,
 		"The exit code of a task says whether it has succeeded. Remove its health check.")
 	refuseIf(len(a.Schedules) > 0 || len(a.BeforeRelease) > 0 || len(a.RestartWith) > 0, invalid,
 		"A task leaves no instance running, so it cannot have before_release, restart_with or schedule blocks.")

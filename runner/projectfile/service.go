@@ -61,7 +61,7 @@ type urlBlock struct {
 	SynchronousWebsockets *bool `hcl:"synchronous_websockets,optional"`
 }
 
-// healthBlock says when an instance is ready. Set at most one of `http`, `tcp` and `command`. Without any of them,
+// healthBlock says when an instance is ready. Set at most one of `http`, `tcp`, `command` and `image`. Without any,
 // an instance is ready when it accepts connections on its port, and a worker is ready when it has run for 5 seconds.
 type healthBlock struct {
 	// HTTP is the path of a GET request, such as `"/healthz"`. The check passes if the response has a status from
@@ -77,6 +77,12 @@ type healthBlock struct {
 	// Command is a program with its arguments that runs in the instance. The check passes if it exits with 0.
 	// By default, no command runs.
 	Command []string `hcl:"command,optional"`
+	// Image runs the HEALTHCHECK of the image, if it has one, on the platform `docker`. Its durations are the defaults of
+	// `interval` and `timeout`, and can prolong `start`. The default is false.
+	Image bool `hcl:"image,optional"`
+	// MaxEarlyFailures is the number of [early failures](../guides/tasks.md#apps-that-may-exit) after which an app with
+	// `may_exit` is not started again. By default, there is no limit.
+	MaxEarlyFailures uint32 `hcl:"max_early_failures,optional"`
 	// Interval is the duration between two checks of an instance that is ready. The default is `"10s"`.
 	Interval      string    `hcl:"interval,optional"`
 	IntervalRange hcl.Range `hcl:"interval,attr_value_range"`
@@ -125,7 +131,11 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		diags = append(diags, d...)
 		start, d := duration("start", health.Start, health.StartRange)
 		diags = append(diags, d...)
-		service.Health = check
+		service.Health, service.ImageHealth = check, nil
+		if health.Image {
+			service.Health, service.ImageHealth = nil, check
+		}
+		service.MaxEarlyFailures = health.MaxEarlyFailures
 		service.StartTimeout = start
 	}
 	checksPort := service.Health.GetHttp() != "" || service.Health.GetTcp()
@@ -140,7 +150,7 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 // start may take.
 func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 	kinds := 0
-	for _, set := range []bool{b.HTTP != "", b.TCP, len(b.Command) > 0} {
+	for _, set := range []bool{b.HTTP != "", b.TCP, len(b.Command) > 0, b.Image} {
 		if set {
 			kinds++
 		}
@@ -155,7 +165,7 @@ func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 			`The host must be a name or an address, with or without a port, such as "shop.example.com".`)}
 	case kinds > 1 || (kinds == 0 && hasTiming):
 		return nil, hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid health check",
-			"Set exactly one of http, tcp and command.")}
+			"Set exactly one of http, tcp, command and image.")}
 	case kinds == 0:
 		return nil, nil
 	}

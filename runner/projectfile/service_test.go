@@ -78,7 +78,7 @@ func TestInvalidServices(t *testing.T) {
 	for name, c := range map[string]struct{ block, says string }{
 		"port":            {"url {\n port = 70000 \n}", "waypoint.hcl:4,9: Invalid port"},
 		"unknown":         {"url {\n hostname = true \n}", `waypoint.hcl:4,2: Unsupported argument`},
-		"two checks":      {"health {\n http = \"/\" \n tcp = true \n}", "waypoint.hcl:3,1: Invalid health check: Set exactly one of http, tcp and command."},
+		"two checks":      {"health {\n http = \"/\" \n tcp = true \n}", "waypoint.hcl:3,1: Invalid health check: Set exactly one of http, tcp, command and image."},
 		"no check":        {"health {\n interval = \"5s\" \n}", "waypoint.hcl:3,1: Invalid health check"},
 		"relative path":   {"health {\n http = \"healthz\" \n}", "waypoint.hcl:4,9: Invalid path"},
 		"URL as host":     {"health {\n http = \"/\" \n host = \"http://shop\" \n}", "waypoint.hcl:5,9: Invalid host"},

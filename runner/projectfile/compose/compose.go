@@ -166,7 +166,7 @@ type translator struct {
 	reach      []string
 	portBlocks int
 
-	tasks map[string]bool // the services that others wait for to complete; nil until service.isTask is called
+	awaited map[dependency]bool // nil until service.isAwaited is called
 }
 
 func (t *translator) translate() *Translation {

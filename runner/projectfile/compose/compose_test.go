@@ -76,7 +76,7 @@ func TestServicesBecomeApps(t *testing.T) {
 		})
 		two := 2
 		equal(t, "web", deployed(t, p, "web"), &docker.Body{
-			ProjectNetwork: true, KeepImageVolumes: true, Replicas: &two, Command: []string{"serve", "--name", "a b"}, Volumes: []string{"web-app-node_modules:/app/node_modules"},
+			ProjectNetwork: true, PortOnDemand: true, KeepImageVolumes: true, Replicas: &two, Command: []string{"serve", "--name", "a b"}, Volumes: []string{"web-app-node_modules:/app/node_modules"},
 			Binds: []string{"./uploads:/uploads"}, Resources: map[string]string{"cpu": "0.1", "memory": "1024MB"},
 			Container: &docker.Tuning{CreateBinds: true, Segments: []string{"back", "front"}},
 		})

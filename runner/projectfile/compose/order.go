@@ -64,18 +64,22 @@ func (s *service) startRank() int {
 }
 
 // isTask reports whether another service waits until this service has completed.
-func (s *service) isTask() bool {
-	if s.tasks == nil {
-		s.tasks = map[string]bool{}
+func (s *service) isTask() bool { return s.isAwaited(types.ServiceConditionCompletedSuccessfully) }
+
+// dependency is a service with a condition of depends_on.
+type dependency struct{ service, condition string }
+
+// isAwaited reports whether another service depends on this service with a condition.
+func (s *service) isAwaited(condition string) bool {
+	if s.awaited == nil {
+		s.awaited = map[dependency]bool{}
 		for _, other := range s.project.Services {
 			for name, d := range other.DependsOn {
-				if d.Condition == types.ServiceConditionCompletedSuccessfully {
-					s.tasks[name] = true
-				}
+				s.awaited[dependency{name, d.Condition}] = true
 			}
 		}
 	}
-	return s.tasks[s.config.Name]
+	return s.awaited[dependency{s.config.Name, condition}]
 }
 
 // restartPolicy returns the service's policy in the words of Compose or of swarms. It is empty if the service has none.
@@ -109,6 +113,24 @@ func (s *service) mayExit(hasURL bool) bool {
 func (s *service) hasHealthTest() bool {
 	check := s.config.HealthCheck
 	return check != nil && !check.Disable && len(check.Test) > 1
+}
+
+// mayBeOneOff reports whether nothing in the file says that a service without a URL is meant to keep running.
+func (s *service) mayBeOneOff() bool {
+	isServer := len(s.config.Ports)+len(s.config.Expose) > 0 || s.config.GetScale() > 1 || !s.mayExit(false)
+	return s.restartPolicy() == "" && !isServer && !s.isTask() && !s.options.Legacy.Has(s.config.Name)
+}
+
+// inheritsHealthTest reports whether Docker Compose would run the HEALTHCHECK of the service's image.
+func (s *service) inheritsHealthTest() bool {
+	check := s.config.HealthCheck
+	return check == nil || (len(check.Test) == 0 && !check.Disable)
+}
+
+// usesImageHealth reports whether the HEALTHCHECK of the image is the app's health check. In Docker Compose, it matters
+// only if another service waits for it, so a check that fails must not keep any other app from being released.
+func (s *service) usesImageHealth() bool {
+	return s.isAwaited(types.ServiceConditionHealthy) && s.inheritsHealthTest() && !s.options.Legacy.Has(s.config.Name)
 }
 
 // writeLifecycle writes whether the app ends, and which apps it waits for and is restarted with.
@@ -152,14 +174,14 @@ func (s *service) condition(d types.ServiceDependency, other *service, isBackend
 	case d.Condition == types.ServiceConditionCompletedSuccessfully:
 		return "completed"
 	case d.Condition == types.ServiceConditionHealthy:
-		if name := other.config.Name; other.config.HealthCheck == nil || len(other.config.HealthCheck.Test) == 0 {
+		if name := other.config.Name; !other.hasHealthTest() && !other.usesImageHealth() {
 			s.warn("the HEALTHCHECK of an image does not count: give "+name+" a healthcheck with a test",
 				"depends_on", name, "condition")
 		}
 		return "ready"
 	case isBackend:
 		return "ready" // Otherwise the service would start, and be restarted at once.
-	case other.isDatabase() && !other.hasHealthTest() && !other.isTask():
+	case other.isDatabase() && !other.hasHealthTest() && !other.usesImageHealth() && !other.isTask():
 		// The database then has some seconds to open its port. One with a test may need this service to pass it.
 		return "ready"
 	}

@@ -22,6 +22,10 @@ const (
 // minStart is the least time that an app gets to become ready. Many apps install themselves when they first start.
 const minStart = 3 * time.Minute
 
+// maxEarlyFailures is how often a seed or a migration is tried. Docker Compose tries once, but the service may also be a
+// worker that has missed its database.
+const maxEarlyFailures = 3
+
 // service translates a service to an app.
 type service struct {
 	*translator
@@ -69,16 +73,15 @@ func (s *service) write(w *writer) {
 }
 
 func (s *service) writeHealth(w *writer, hasURL bool) {
-	check := s.config.HealthCheck
-	if !s.hasHealthTest() || s.isTask() {
+	check := cmp.Or(s.config.HealthCheck, &types.HealthCheckConfig{})
+	usesImage := s.usesImageHealth()
+	if (!s.hasHealthTest() && !usesImage) || s.isTask() {
 		if hasURL {
 			w.text("start", duration(minStart))
+		} else if s.mayBeOneOff() {
+			w.set("max_early_failures", strconv.Itoa(maxEarlyFailures))
 		}
 		return
-	}
-	command := []string(check.Test[1:])
-	if check.Test[0] == "CMD-SHELL" {
-		command = []string{"/bin/sh", "-c", strings.Join(command, " ")}
 	}
 	durationOr := func(d *types.Duration, fallback time.Duration) time.Duration {
 		if d == nil || *d <= 0 {
@@ -91,9 +94,20 @@ func (s *service) writeHealth(w *writer, hasURL bool) {
 		retries = min(*check.Retries, 1000)
 	}
 	interval := durationOr(check.Interval, healthInterval)
-	w.set("command", list(command, s.vars.expression))
-	w.text("interval", duration(interval))
-	w.text("timeout", duration(durationOr(check.Timeout, healthTimeout)))
+	switch {
+	case usesImage:
+		w.flag("image", true)
+	case check.Test[0] == "CMD-SHELL":
+		w.set("command", list([]string{"/bin/sh", "-c", strings.Join(check.Test[1:], " ")}, s.vars.expression))
+	default:
+		w.set("command", list([]string(check.Test[1:]), s.vars.expression))
+	}
+	if !usesImage || check.Interval != nil {
+		w.text("interval", duration(interval))
+	}
+	if !usesImage || check.Timeout != nil {
+		w.text("timeout", duration(durationOr(check.Timeout, healthTimeout)))
+	}
 	// Docker gives up on a container after the start period and then as many failed checks as there are retries.
 	untilUnhealthy := durationOr(check.StartPeriod, 0) + time.Duration(retries)*interval
 	w.text("start", duration(max(minStart, untilUnhealthy)))

@@ -1,0 +1,68 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/errs"
+	"waypoint/runner/engine"
+	"waypoint/runner/plugin"
+)
+
+// These are the defaults of a HEALTHCHECK in Docker.
+const (
+	imageHealthInterval = 30 * time.Second
+	imageHealthTimeout  = 30 * time.Second
+	imageHealthRetries  = 3
+)
+
+// adoptImageHealth makes the HEALTHCHECK of an artifact's image the app's health check, if its health block says so.
+func adoptImageHealth(ctx context.Context, p appPipeline, artifact *plugin.Artifact) error {
+	if p.app.Service.GetImageHealth() == nil {
+		return nil
+	}
+	if !runsInDocker(p) {
+		return errs.New(errs.Invalid, `image = true in a health block needs the platform "docker": set command instead`)
+	}
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	image, err := e.Images.Provide(ctx, artifact, p.output())
+	if err != nil {
+		return fmt.Errorf("read the HEALTHCHECK of %s: %w", artifact.Description, err)
+	}
+	setImageHealth(p.app.Service, image.Config.Healthcheck, image.Config.Shell)
+	return nil
+}
+
+// setImageHealth sets the health check of a service from the HEALTHCHECK and the SHELL of an image. Both may be nil.
+func setImageHealth(service *deploymentpb.Service, check *container.HealthConfig, shell []string) {
+	service.Health = nil // A recipe has the check of an earlier image.
+	if check == nil || len(check.Test) < 2 {
+		return
+	}
+	command := check.Test[1:]
+	if check.Test[0] == "CMD-SHELL" {
+		if len(shell) == 0 {
+			shell = []string{"/bin/sh", "-c"}
+		}
+		command = slices.Concat(shell, command)
+	}
+	given := service.GetImageHealth()
+	interval := max(cmp.Or(given.GetInterval().AsDuration(), check.Interval, imageHealthInterval), time.Second)
+	timeout := max(cmp.Or(given.GetTimeout().AsDuration(), check.Timeout, imageHealthTimeout), time.Second)
+	service.Health = &deploymentpb.HealthCheck{
+		Command: command, Interval: durationpb.New(interval), Timeout: durationpb.New(timeout),
+	}
+	untilUnhealthy := check.StartPeriod + time.Duration(cmp.Or(check.Retries, imageHealthRetries))*interval
+	service.StartTimeout = durationpb.New(max(service.StartLimit(), untilUnhealthy))
+}
