@@ -29,6 +29,8 @@ type initFlags struct {
 	databases       bool
 	volumes         volumeChoice
 	conn            *cli.Connection
+	// legacyOf returns the legacy apps of a project.
+	legacyOf func(project string) compose.Legacy
 }
 
 func initCommand() *cli.Command {
@@ -74,6 +76,7 @@ For Compose files, and for a project with data, it ends with what the project su
 }
 
 func (opts *initFlags) run(ctx context.Context, env *cli.Env) error {
+	opts.legacyOf = func(project string) compose.Legacy { return findLegacy(ctx, env, opts.conn, project) }
 	found, err := opts.prepare(ctx, env)
 	if err != nil {
 		return err
@@ -182,7 +185,33 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	if opts.databases {
 		options.CheckDatabase = databases.CheckService
 	}
-	return projectfile.FromCompose(env.Dir, options)
+	if options.IsTemplate {
+		return projectfile.FromCompose(env.Dir, options)
+	}
+	// Only a translation tells the name of the project.
+	draft, err := projectfile.FromCompose(env.Dir, options)
+	if draft != nil {
+		options.Legacy = opts.legacyOf(draft.Name)
+	}
+	if options.Legacy.Any() {
+		return projectfile.FromCompose(env.Dir, options)
+	}
+	return draft, err
+}
+
+// findLegacy returns the legacy apps of a project, which its project file must not change. It ignores errors, because
+// the project may be new, and register reports a cluster that does not answer.
+func findLegacy(ctx context.Context, env *cli.Env, conn *cli.Connection, project string) (legacy compose.Legacy) {
+	_ = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		reply, err := projectpb.NewProjectServiceClient(cc).GetProject(ctx, &projectpb.GetProjectRequest{Name: project})
+		for _, app := range reply.GetProject().GetApps() {
+			if !app.GetCurrentDefaults() {
+				legacy.Apps = append(legacy.Apps, app.GetName())
+			}
+		}
+		return err
+	})
+	return legacy
 }
 
 // writeDraft prints the warnings about the Compose files, and creates the project file.

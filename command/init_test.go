@@ -172,3 +172,18 @@ func TestInitWithoutClusterWritesFile(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 }
+
+func TestInitKeepsTheDefaultsOfLegacyServices(t *testing.T) {
+	for _, isNew := range []bool{false, true} {
+		w := newTestEnv(t)
+		project := &projectpb.Project{Name: "shop", Apps: []*projectpb.App{{Name: "web", CurrentDefaults: isNew}}}
+		w.Cluster.Answer(projects+"GetProject", &projectpb.GetProjectResponse{Project: project})
+		w.Cluster.Answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: project})
+		w.WriteFile("compose.yaml", "services: {web: {image: shop, ports: ['80']}}")
+		code, _, stderr := w.Run("init", "-name=shop")
+		text, _ := os.ReadFile(filepath.Join(w.Dir, "waypoint.hcl"))
+		if code != 0 || strings.Contains(string(text), "port_on_demand") != isNew {
+			t.Errorf("new: %t, exit code %d\n%s%s", isNew, code, stderr, text)
+		}
+	}
+}
