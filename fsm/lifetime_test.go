@@ -1,8 +1,10 @@
 package fsm_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
@@ -138,5 +140,69 @@ func TestAllAppsThatALostJobHasBegunAreRestored(t *testing.T) {
 	}
 	if next.GetApp() != "" || next.GetTarget().GetHost() != "h" {
 		t.Errorf("the next job is %v", next)
+	}
+}
+
+func TestOnlyWhatKeepsFailingEarlyIsGivenUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit                         uint32
+		code                          int32
+		pause, firstRun               time.Duration
+		asked, otherStarts, isGivenUp bool
+	}{
+		"a seed":             {limit: 3, code: 1, isGivenUp: true},
+		"a seed in PHP":      {limit: 3, code: 255, isGivenUp: true},
+		"below the limit":    {limit: 5, code: 1},
+		"no limit":           {code: 1},
+		"a worker":           {limit: 3, code: 1, firstRun: time.Minute},
+		"a day later":        {limit: 3, code: 1, pause: 24 * time.Hour},
+		"killed":             {limit: 3, code: 137},
+		"stopped":            {limit: 3, code: 1, asked: true},
+		"another app starts": {limit: 3, code: 1, otherStarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newShop(t)
+			m.begin(&deploymentpb.Deployment{
+				Id: "d1", App: shopRef(), Instances: 1, Lifetime: deploymentpb.Lifetime_LIFETIME_MAY_EXIT,
+				Service: &deploymentpb.Service{MaxEarlyFailures: c.limit},
+			})
+			m.ok(m.do(&commandpb.DeploymentFinish{Id: "d1"}))
+			if c.otherStarts {
+				other := shopRef()
+				other.App = "api"
+				m.begin(&deploymentpb.Deployment{Id: "d2", App: other})
+			}
+			m.pass(c.pause)
+			for n, length := range []time.Duration{c.firstRun, time.Second, time.Second, time.Second} {
+				m.readyAt(fmt.Sprint("i", n), "d1", "")
+				m.pass(length)
+				m.ok(m.exits(fmt.Sprint("i", n), c.code, c.asked))
+			}
+			if d := m.store.Read().Deployment("d1"); d.IsOver() != c.isGivenUp {
+				t.Errorf("the deployment is %v", d)
+			}
+			// The entrypoint that refuses to start the command exits with 0, which is no success.
+			m.readyAt("last", "d1", "")
+			m.ok(m.exits("last", 0, false))
+			if d := m.store.Read().Deployment("d1"); (d.GetCompleted() == 0) != c.isGivenUp {
+				t.Errorf("at the end, the deployment is %v", d)
+			}
+		})
+	}
+}
+
+func TestAppsOfOlderServersAndRunnersKeepTheirDefaults(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.do(&commandpb.ProjectApply{Name: "shop", Apps: []string{"web", "new", "old-runner"}}))
+	const compose = deploymentpb.FileFormat_FILE_FORMAT_COMPOSE
+	for app, format := range map[string]deploymentpb.FileFormat{"web": compose, "new": compose, "old-runner": 0} {
+		ref := shopRef()
+		ref.App = app
+		m.begin(&deploymentpb.Deployment{Id: app, App: ref, FileFormat: format})
+	}
+	for _, app := range m.store.Read().Project("shop").GetApps() {
+		if app.GetCurrentDefaults() != (app.GetName() == "new") {
+			t.Errorf("the app is %v", app)
+		}
 	}
 }
