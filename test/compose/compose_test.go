@@ -40,6 +40,25 @@ func TestSeedIsNotRepeated(t *testing.T) {
 	}, "seeds: 1")
 }
 
+func TestImageKeepsItsPortsAndItsHealthCheck(t *testing.T) {
+	dockerd.Need(t)
+	const start = `echo front >/tmp/index.html; httpd -p ${PORT:-3000} -h /etc; httpd -p 80 -h /tmp
+		sleep 4; wget -qO- $REPORT/did/warm; sleep 600`
+	base := dockerd.Unpublished(t, "busybox")
+	const image = "127.0.0.1:0/front"
+	dockerd.Docker(t, "run", "--name=front", base, "sh", "-c", `echo "$0" >/start`, start)
+	dockerd.Docker(t, "commit", "--change=CMD sh /start",
+		"--change=HEALTHCHECK --interval=1s --retries=60 CMD wget -qO- $REPORT/after/warm", "front", image)
+	dockerd.Docker(t, "rm", "front")
+	compare(t, "front", func(s *stack) {
+		s.up("IMAGE=" + image)
+		s.awaitEvent("client", 1)
+		s.observe("events", s.events())
+		s.await("page", s.page)
+		s.exec("PORT", "web", "echo ${PORT-unset}")
+	}, "events: [warm client]", "page: front", "PORT: unset")
+}
+
 func TestIndependentServicesStartTogether(t *testing.T) {
 	compare(t, "together", func(s *stack) {
 		s.up()
