@@ -155,6 +155,7 @@ func appCommands() cli.Table {
 		{Name: "volume move", New: volumeMoveCommand},
 		{Name: "volume snapshots", New: volumeSnapshotsCommand},
 		{Name: "volume delete-snapshot", New: volumeDeleteSnapshotCommand},
+		{Name: "volume create", New: volumeCreateCommand},
 		{Name: "volume backup", New: volumeBackupCommand},
 		{Name: "volume restore", New: volumeRestoreCommand},
 		{Name: "volume password", New: volumePasswordCommand},

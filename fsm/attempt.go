@@ -132,6 +132,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	recordRestoreTest(o, row)
 	recordImageJob(o, row)
 	finishRestoreByDeployment(o, row)
+	finishImport(o, row)
 	releaseCheckpointOf(o, row)
 }
 

@@ -199,6 +199,9 @@ func checkTakesNoPlace(o *op, v *copiespb.Volume) error {
 	switch {
 	case spec.GetVolumesHere():
 		return nil
+	case recorded == nil && spec.GetImport() != nil && spec.Deploys() && v.GetFill() == nil:
+		return errs.New(errs.Conflict, "the import has copied nothing to volume %s, so its app would start without data: "+
+			`keep the names of the imported volumes, or run "waypoint volume create %[1]s"`, v.GetName())
 	case recorded == nil:
 		return checkNoneLeft(o, v)
 	case recorded.Missing() && restores:

@@ -83,6 +83,9 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if err := checkForkComplete(o, d.GetApp().GetProject(), d.GetApp().GetWorkspace()); err != nil {
 		return err
 	}
+	if err := checkImported(o, d.GetApp()); err != nil {
+		return err
+	}
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}

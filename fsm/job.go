@@ -71,6 +71,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := admitToRehearsal(o, c.GetSpec()); err != nil {
 		return nil, err
 	}
+	if err := admitToImport(o, c.GetSpec()); err != nil {
+		return nil, err
+	}
 	cancelForDestroy(o, row)
 	switch {
 	case o.caller.job != nil:

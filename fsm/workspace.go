@@ -52,6 +52,7 @@ func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, er
 	keepSettings(o, project, workspace)
 	dropRestore(o, project, workspace)
 	dropRestoreTest(o, project, workspace)
+	dropImport(o, project, workspace)
 	dropImageRecord(o, project, workspace)
 	forgetJobs(o, o.caller.job)
 	handOverArtifacts(o, ref)

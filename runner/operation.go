@@ -108,6 +108,8 @@ func (o *operation) run(ctx context.Context) error {
 		return (&recoveryStage{operation: o}).run(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_VOLUME_CREATE:
+		return createVolumes(ctx, o)
 	case jobpb.Operation_OPERATION_VOLUME_PLACE:
 		return placeStage{o}.run(ctx)
 	}

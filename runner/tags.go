@@ -135,6 +135,11 @@ func newChoice(
 	_, policy := pullOf(s.appPipeline)
 	origin := originOf(record)
 	origin.PullPolicy = string(policy)
+	for _, imported := range s.spec.GetImport().GetImages() {
+		if imported.GetApp() == s.app.Name && imported.GetName() == origin.GetName() {
+			return chooseImported(ctx, s.operation, imported, policy)
+		}
+	}
 	isSelected := s.spec.GetArtifactId() != "" || s.spec.GetSkipBuild()
 	if engine.HasOnlyTag(artifact) || (served.Keeps(origin.GetName(), policy) && !isSelected) {
 		tag := tags.Tag{

@@ -32,7 +32,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ImageServiceClient interface {
-	// Provide is called by registries. The node sends requests of others, and the registry answers.
+	// Provide is called by registries, and by admins who import images. The node sends requests of others, and the registry answers.
 	Provide(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Offer, Request], error)
 	// Get returns a blob from any registry of the cluster. A node that calls it gets only what is in
 	// the registries that are connected here.
@@ -116,7 +116,7 @@ func (c *imageServiceClient) InUse(ctx context.Context, in *InUseRequest, opts .
 // All implementations must embed UnimplementedImageServiceServer
 // for forward compatibility.
 type ImageServiceServer interface {
-	// Provide is called by registries. The node sends requests of others, and the registry answers.
+	// Provide is called by registries, and by admins who import images. The node sends requests of others, and the registry answers.
 	Provide(grpc.BidiStreamingServer[Offer, Request]) error
 	// Get returns a blob from any registry of the cluster. A node that calls it gets only what is in
 	// the registries that are connected here.

@@ -62,6 +62,7 @@ const (
 	Operation_OPERATION_REVERT            Operation = 700 // undo an atomic update whose job has ended before its commit; made by the cluster; since node version 6
 	Operation_OPERATION_OUTDATED          Operation = 750 // ask registries about the images that serve in a workspace; since node version 6
 	Operation_OPERATION_UPDATE            Operation = 751 // deploy the newest builds of their tags from recipes, atomically; since node version 6
+	Operation_OPERATION_VOLUME_CREATE     Operation = 860 // make empty volumes with copies; needs no project file; since node version 6
 	Operation_OPERATION_DATA_ROLLBACK     Operation = 720 // return the releases and the data of a workspace to a kept checkpoint; since node version 6
 )
 
@@ -100,6 +101,7 @@ var (
 		700: "OPERATION_REVERT",
 		750: "OPERATION_OUTDATED",
 		751: "OPERATION_UPDATE",
+		860: "OPERATION_VOLUME_CREATE",
 		720: "OPERATION_DATA_ROLLBACK",
 	}
 	Operation_value = map[string]int32{
@@ -135,6 +137,7 @@ var (
 		"OPERATION_REVERT":            700,
 		"OPERATION_OUTDATED":          750,
 		"OPERATION_UPDATE":            751,
+		"OPERATION_VOLUME_CREATE":     860,
 		"OPERATION_DATA_ROLLBACK":     720,
 	}
 )
@@ -332,7 +335,7 @@ func (x FilesWork_Access) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FilesWork_Access.Descriptor instead.
 func (FilesWork_Access) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4, 0}
 }
 
 // Step is what a part of a restore does for its volume.
@@ -385,7 +388,7 @@ func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CheckpointWork_Step.Descriptor instead.
 func (CheckpointWork_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type MachineWork_Action int32
@@ -440,7 +443,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -554,6 +557,8 @@ type Spec struct {
 	Fork          *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
 	Checkpoint    *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	Files         *FilesWork      `protobuf:"bytes,810,opt,name=files,proto3" json:"files,omitempty"`
+	NewVolumes    []string        `protobuf:"bytes,860,rep,name=new_volumes,json=newVolumes,proto3" json:"new_volumes,omitempty"` // the names for "volume create"
+	Import        *ImportWork     `protobuf:"bytes,861,opt,name=import,proto3" json:"import,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -875,6 +880,143 @@ func (x *Spec) GetFiles() *FilesWork {
 	return nil
 }
 
+func (x *Spec) GetNewVolumes() []string {
+	if x != nil {
+		return x.NewVolumes
+	}
+	return nil
+}
+
+func (x *Spec) GetImport() *ImportWork {
+	if x != nil {
+		return x.Import
+	}
+	return nil
+}
+
+// ImportWork marks the jobs that move a site in. "volume create" begins the import, a fork is its offline trial, and a
+// successful "up" ends it. Since node version 6.
+type ImportWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // "ssh://HOST/PROJECT"
+	Images        []*ImportedImage       `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportWork) Reset() {
+	*x = ImportWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportWork) ProtoMessage() {}
+
+func (x *ImportWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportWork.ProtoReflect.Descriptor instead.
+func (*ImportWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ImportWork) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *ImportWork) GetImages() []*ImportedImage {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+// ImportedImage is the build of a tag that an app has run on its old host.
+type ImportedImage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`                                 // in the runners' registries
+	OriginDigest  string                 `protobuf:"bytes,4,opt,name=origin_digest,json=originDigest,proto3" json:"origin_digest,omitempty"` // in the registry of its name; empty if it was built on the old host
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportedImage) Reset() {
+	*x = ImportedImage{}
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportedImage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportedImage) ProtoMessage() {}
+
+func (x *ImportedImage) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportedImage.ProtoReflect.Descriptor instead.
+func (*ImportedImage) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ImportedImage) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *ImportedImage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImportedImage) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ImportedImage) GetOriginDigest() string {
+	if x != nil {
+		return x.OriginDigest
+	}
+	return ""
+}
+
 // FilesWork says what a user may do with the files of a job's volume, through waypoint.volume.VolumeService.OpenFiles.
 // With the job's backup_at, these are the files of the last snapshot or backup until then.
 type FilesWork struct {
@@ -888,7 +1030,7 @@ type FilesWork struct {
 
 func (x *FilesWork) Reset() {
 	*x = FilesWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1042,7 @@ func (x *FilesWork) String() string {
 func (*FilesWork) ProtoMessage() {}
 
 func (x *FilesWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1055,7 @@ func (x *FilesWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesWork.ProtoReflect.Descriptor instead.
 func (*FilesWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FilesWork) GetAccess() FilesWork_Access {
@@ -954,7 +1096,7 @@ type CheckpointWork struct {
 
 func (x *CheckpointWork) Reset() {
 	*x = CheckpointWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1108,7 @@ func (x *CheckpointWork) String() string {
 func (*CheckpointWork) ProtoMessage() {}
 
 func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1121,7 @@ func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointWork.ProtoReflect.Descriptor instead.
 func (*CheckpointWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckpointWork) GetId() string {
@@ -1049,7 +1191,7 @@ type ForkWork struct {
 
 func (x *ForkWork) Reset() {
 	*x = ForkWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1203,7 @@ func (x *ForkWork) String() string {
 func (*ForkWork) ProtoMessage() {}
 
 func (x *ForkWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1216,7 @@ func (x *ForkWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
 func (*ForkWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ForkWork) GetFrom() string {
@@ -1106,7 +1248,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1260,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1273,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -1178,7 +1320,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1332,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1345,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -1268,7 +1410,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1422,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1435,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Lost) GetJobId() string {
@@ -1333,7 +1475,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1487,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1500,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Stage) GetName() string {
@@ -1441,7 +1583,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1595,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1608,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Job) GetId() string {
@@ -1648,7 +1790,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1802,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1815,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Report) GetFiles() []string {
@@ -1754,7 +1896,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1908,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1921,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Input) GetName() string {
@@ -1836,7 +1978,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +1990,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +2003,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1891,7 +2033,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2045,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2058,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Output) GetJobId() string {
@@ -1958,7 +2100,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2112,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2125,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -2016,7 +2158,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2170,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2183,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -2060,7 +2202,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2214,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2227,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetRequest) GetId() string {
@@ -2104,7 +2246,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2258,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2271,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -2153,7 +2295,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2307,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2320,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2233,7 +2375,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2387,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2400,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -2286,7 +2428,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2440,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2453,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -2350,7 +2492,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2504,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2517,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -2423,7 +2565,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2577,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2590,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2474,7 +2616,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2628,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2641,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -2520,7 +2662,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x0e\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf2\x0e\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2572,13 +2714,25 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\xd8\x04 \x01(\v2\x1c.waypoint.job.CheckpointWorkR\n" +
 	"checkpoint\x12.\n" +
-	"\x05files\x18\xaa\x06 \x01(\v2\x17.waypoint.job.FilesWorkR\x05files\x1a<\n" +
+	"\x05files\x18\xaa\x06 \x01(\v2\x17.waypoint.job.FilesWorkR\x05files\x12&\n" +
+	"\vnew_volumes\x18\xdc\x06 \x03(\tB\x04\x80\xe1\x18@R\n" +
+	"newVolumes\x121\n" +
+	"\x06import\x18\xdd\x06 \x01(\v2\x18.waypoint.job.ImportWorkR\x06import\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc8\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"g\n" +
+	"\n" +
+	"ImportWork\x12\x1d\n" +
+	"\x06source\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x04R\x06source\x12:\n" +
+	"\x06images\x18\x02 \x03(\v2\x1b.waypoint.job.ImportedImageB\x05\x80\xe1\x18\x80\x02R\x06images\"y\n" +
+	"\rImportedImage\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x19\n" +
+	"\x04name\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\x12#\n" +
+	"\rorigin_digest\x18\x04 \x01(\tR\foriginDigest\"\xc8\x01\n" +
 	"\tFilesWork\x126\n" +
 	"\x06access\x18\x01 \x01(\x0e2\x1e.waypoint.job.FilesWork.AccessR\x06access\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"h\n" +
@@ -2739,7 +2893,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x84\a\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xa2\a\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2774,6 +2928,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x10OPERATION_REVERT\x10\xbc\x05\x12\x17\n" +
 	"\x12OPERATION_OUTDATED\x10\xee\x05\x12\x15\n" +
 	"\x10OPERATION_UPDATE\x10\xef\x05\x12\x1c\n" +
+	"\x17OPERATION_VOLUME_CREATE\x10\xdc\x06\x12\x1c\n" +
 	"\x17OPERATION_DATA_ROLLBACK\x10\xd0\x05*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
@@ -2816,7 +2971,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -2826,92 +2981,96 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(MachineWork_Action)(0),       // 5: waypoint.job.MachineWork.Action
 	(*Target)(nil),                // 6: waypoint.job.Target
 	(*Spec)(nil),                  // 7: waypoint.job.Spec
-	(*FilesWork)(nil),             // 8: waypoint.job.FilesWork
-	(*CheckpointWork)(nil),        // 9: waypoint.job.CheckpointWork
-	(*ForkWork)(nil),              // 10: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 11: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 12: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 13: waypoint.job.Lost
-	(*Stage)(nil),                 // 14: waypoint.job.Stage
-	(*Job)(nil),                   // 15: waypoint.job.Job
-	(*Report)(nil),                // 16: waypoint.job.Report
-	(*Input)(nil),                 // 17: waypoint.job.Input
-	(*Credential)(nil),            // 18: waypoint.job.Credential
-	(*Output)(nil),                // 19: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 20: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 21: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 22: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 23: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 24: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 25: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 26: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 27: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 28: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 29: waypoint.job.CancelResponse
-	nil,                           // 30: waypoint.job.Target.LabelsEntry
-	nil,                           // 31: waypoint.job.Spec.VariablesEntry
-	nil,                           // 32: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 33: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 35: waypoint.deployment.Fence
-	(*actorpb.Actor)(nil),         // 36: waypoint.actor.Actor
+	(*ImportWork)(nil),            // 8: waypoint.job.ImportWork
+	(*ImportedImage)(nil),         // 9: waypoint.job.ImportedImage
+	(*FilesWork)(nil),             // 10: waypoint.job.FilesWork
+	(*CheckpointWork)(nil),        // 11: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 12: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 13: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 14: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 15: waypoint.job.Lost
+	(*Stage)(nil),                 // 16: waypoint.job.Stage
+	(*Job)(nil),                   // 17: waypoint.job.Job
+	(*Report)(nil),                // 18: waypoint.job.Report
+	(*Input)(nil),                 // 19: waypoint.job.Input
+	(*Credential)(nil),            // 20: waypoint.job.Credential
+	(*Output)(nil),                // 21: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 22: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 23: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 24: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 25: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 26: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 27: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 28: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 29: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 30: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 31: waypoint.job.CancelResponse
+	nil,                           // 32: waypoint.job.Target.LabelsEntry
+	nil,                           // 33: waypoint.job.Spec.VariablesEntry
+	nil,                           // 34: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 35: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 37: waypoint.deployment.Fence
+	(*actorpb.Actor)(nil),         // 38: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	30, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	32, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	6,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	31, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	33, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	32, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	13, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	34, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	12, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	35, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	11, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	10, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	9,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
-	8,  // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
-	3,  // 14: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
-	4,  // 15: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	34, // 16: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 17: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	34, // 18: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 19: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	34, // 20: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	34, // 21: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 22: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 23: waypoint.job.Job.state:type_name -> waypoint.job.State
-	14, // 24: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	34, // 25: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	34, // 26: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	34, // 27: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	18, // 28: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	36, // 29: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	16, // 30: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	17, // 31: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	34, // 32: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 33: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	15, // 34: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	15, // 35: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 36: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	15, // 37: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	15, // 38: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	15, // 39: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	20, // 40: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	22, // 41: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	24, // 42: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	26, // 43: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	28, // 44: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	21, // 45: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	23, // 46: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	25, // 47: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	27, // 48: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	29, // 49: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	45, // [45:50] is the sub-list for method output_type
-	40, // [40:45] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	33, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	35, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	34, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	15, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	36, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	14, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	37, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	13, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	12, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	11, // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	10, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
+	8,  // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
+	9,  // 15: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
+	3,  // 16: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	4,  // 17: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	36, // 18: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 19: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	36, // 20: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 21: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	36, // 22: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	36, // 23: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 24: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 25: waypoint.job.Job.state:type_name -> waypoint.job.State
+	16, // 26: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	36, // 27: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	36, // 28: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	36, // 29: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	20, // 30: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	38, // 31: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	18, // 32: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	19, // 33: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	36, // 34: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 35: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	17, // 36: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	17, // 37: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 38: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	17, // 39: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	17, // 40: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	17, // 41: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	22, // 42: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	24, // 43: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	26, // 44: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	28, // 45: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	30, // 46: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	23, // 47: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	25, // 48: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	27, // 49: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	29, // 50: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	31, // 51: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	47, // [47:52] is the sub-list for method output_type
+	42, // [42:47] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2925,7 +3084,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -47,6 +47,7 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_DATABASE_UPGRADE: aboutDatabase,
 	Operation_OPERATION_DATABASE_REPAIR:  aboutDatabase | letsAppsSleep,
 
+	Operation_OPERATION_VOLUME_CREATE:  leavesInstances,
 	Operation_OPERATION_VOLUME_BACKUP:  aboutVolume | leavesInstances,
 	Operation_OPERATION_VOLUME_TEST:    aboutVolume | leavesInstances,
 	Operation_OPERATION_VOLUME_RESTORE: aboutVolume,

@@ -86,7 +86,7 @@ func (x Restore_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Restore_Phase.Descriptor instead.
 func (Restore_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1, 0}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2, 0}
 }
 
 // Project is a named set of apps.
@@ -113,6 +113,7 @@ type Project struct {
 	Restores            []*Restore              `protobuf:"bytes,631,rep,name=restores,proto3" json:"restores,omitempty"`                                                  // only in the state; since node version 6
 	RestoreTests        []*RestoreTest          `protobuf:"bytes,650,rep,name=restore_tests,json=restoreTests,proto3" json:"restore_tests,omitempty"`                      // only in the state; since node version 6
 	ImageRecords        []*outdatedpb.Workspace `protobuf:"bytes,750,rep,name=image_records,json=imageRecords,proto3" json:"image_records,omitempty"`                      // only in the state; since node version 6
+	Imports             []*Import               `protobuf:"bytes,860,rep,name=imports,proto3" json:"imports,omitempty"`                                                    // only in the state; since node version 6
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -287,6 +288,74 @@ func (x *Project) GetImageRecords() []*outdatedpb.Workspace {
 	return nil
 }
 
+func (x *Project) GetImports() []*Import {
+	if x != nil {
+		return x.Imports
+	}
+	return nil
+}
+
+// Import records that a workspace gets its data from a site on another host.
+type Import struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Source        string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	Finished      bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"` // until then, only the import deploys there; from then on, it copies nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Import) Reset() {
+	*x = Import{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Import) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Import) ProtoMessage() {}
+
+func (x *Import) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Import.ProtoReflect.Descriptor instead.
+func (*Import) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Import) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Import) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Import) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
 // Restore records how far the newest restore of a workspace has come.
 type Restore struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -313,7 +382,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -325,7 +394,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -338,7 +407,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Restore) GetWorkspace() string {
@@ -431,7 +500,7 @@ type RestoreTest struct {
 
 func (x *RestoreTest) Reset() {
 	*x = RestoreTest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +512,7 @@ func (x *RestoreTest) String() string {
 func (*RestoreTest) ProtoMessage() {}
 
 func (x *RestoreTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +525,7 @@ func (x *RestoreTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreTest.ProtoReflect.Descriptor instead.
 func (*RestoreTest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RestoreTest) GetWorkspace() string {
@@ -498,7 +567,7 @@ type AbandonedWorkspace struct {
 
 func (x *AbandonedWorkspace) Reset() {
 	*x = AbandonedWorkspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -510,7 +579,7 @@ func (x *AbandonedWorkspace) String() string {
 func (*AbandonedWorkspace) ProtoMessage() {}
 
 func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -523,7 +592,7 @@ func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedWorkspace.ProtoReflect.Descriptor instead.
 func (*AbandonedWorkspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AbandonedWorkspace) GetName() string {
@@ -554,7 +623,7 @@ type StoredFiles struct {
 
 func (x *StoredFiles) Reset() {
 	*x = StoredFiles{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +635,7 @@ func (x *StoredFiles) String() string {
 func (*StoredFiles) ProtoMessage() {}
 
 func (x *StoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +648,7 @@ func (x *StoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
 func (*StoredFiles) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StoredFiles) GetNames() []string {
@@ -627,7 +696,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +708,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +721,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -675,7 +744,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +756,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +769,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -730,7 +799,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +811,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +824,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Variable) GetName() string {
@@ -802,7 +871,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +883,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +896,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *App) GetName() string {
@@ -886,7 +955,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +967,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +980,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Predecessor) GetName() string {
@@ -1002,7 +1071,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1083,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1096,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -1055,7 +1124,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1136,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1149,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -1114,7 +1183,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1195,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1208,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -1205,7 +1274,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1286,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1299,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -1282,7 +1351,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1363,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1376,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1358,7 +1427,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1439,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1452,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Workspace) GetName() string {
@@ -1428,14 +1497,14 @@ type Fork struct {
 	Withheld         []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`                                          // sorted names of the source's configuration variables that lead to outside databases
 	IsTest           bool                   `protobuf:"varint,650,opt,name=is_test,json=isTest,proto3" json:"is_test,omitempty"`                               // it tests a backup or an update: its apps are offline, and the leader removes it; since node version 6
 	IsRehearsal      bool                   `protobuf:"varint,760,opt,name=is_rehearsal,json=isRehearsal,proto3" json:"is_rehearsal,omitempty"`                // with is_test: it tests an update
-	InternalNetworks bool                   `protobuf:"varint,761,opt,name=internal_networks,json=internalNetworks,proto3" json:"internal_networks,omitempty"` // with is_rehearsal: Docker's internal networks keep it offline, so it needs no firewall
+	InternalNetworks bool                   `protobuf:"varint,761,opt,name=internal_networks,json=internalNetworks,proto3" json:"internal_networks,omitempty"` // for a rehearsal, or the trial of an import: Docker's internal networks keep it offline, so it needs no firewall
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1516,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1529,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Fork) GetProject() string {
@@ -1575,7 +1644,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1656,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1669,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1712,7 +1781,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1793,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1806,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1770,7 +1839,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1851,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1864,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1815,7 +1884,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1896,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1909,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1867,7 +1936,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1948,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1961,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1919,7 +1988,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2000,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2013,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1971,7 +2040,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2052,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2065,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -2022,7 +2091,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2103,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2116,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -2066,7 +2135,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2147,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2160,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -2112,7 +2181,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2193,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2206,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -2172,7 +2241,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2253,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2266,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -2224,7 +2293,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2305,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2318,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -2274,7 +2343,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2286,7 +2355,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2299,7 +2368,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 type ListWorkspacesRequest struct {
@@ -2313,7 +2382,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2394,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2407,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2372,7 +2441,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2453,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2466,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2425,7 +2494,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2506,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2519,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2485,7 +2554,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2566,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2579,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2545,7 +2614,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2626,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2639,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2602,7 +2671,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2683,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2696,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2645,7 +2714,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2726,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2739,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2723,7 +2792,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2804,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,14 +2817,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf4\b\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa9\t\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2780,7 +2849,12 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\x126\n" +
 	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\x12C\n" +
 	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\x12B\n" +
-	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\"\xed\x03\n" +
+	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\x123\n" +
+	"\aimports\x18\xdc\x06 \x03(\v2\x18.waypoint.project.ImportR\aimports\"Z\n" +
+	"\x06Import\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1a\n" +
+	"\bfinished\x18\x03 \x01(\bR\bfinished\"\xed\x03\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -3045,147 +3119,149 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 }
 
 var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
 	(*Project)(nil),                 // 1: waypoint.project.Project
-	(*Restore)(nil),                 // 2: waypoint.project.Restore
-	(*RestoreTest)(nil),             // 3: waypoint.project.RestoreTest
-	(*AbandonedWorkspace)(nil),      // 4: waypoint.project.AbandonedWorkspace
-	(*StoredFiles)(nil),             // 5: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 6: waypoint.project.Files
-	(*Allowances)(nil),              // 7: waypoint.project.Allowances
-	(*Variable)(nil),                // 8: waypoint.project.Variable
-	(*App)(nil),                     // 9: waypoint.project.App
-	(*Predecessor)(nil),             // 10: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 11: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 12: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 13: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 14: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 15: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 16: waypoint.project.Workspace
-	(*Fork)(nil),                    // 17: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 18: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 19: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 20: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 21: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 22: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 23: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 24: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 25: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 26: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 27: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 28: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 29: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 30: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 31: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 32: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 33: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 34: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 35: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 36: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 37: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 38: waypoint.project.ChangeSecretsResponse
-	nil,                             // 39: waypoint.project.Files.TextsEntry
-	nil,                             // 40: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 41: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 42: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 43: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 44: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 45: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 46: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 47: waypoint.preview.Comparison
-	(*outdatedpb.Workspace)(nil),    // 48: waypoint.outdated.Workspace
-	(*backuppb.Failure)(nil),        // 49: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 50: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 51: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 52: waypoint.deployment.Deployment
+	(*Import)(nil),                  // 2: waypoint.project.Import
+	(*Restore)(nil),                 // 3: waypoint.project.Restore
+	(*RestoreTest)(nil),             // 4: waypoint.project.RestoreTest
+	(*AbandonedWorkspace)(nil),      // 5: waypoint.project.AbandonedWorkspace
+	(*StoredFiles)(nil),             // 6: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 7: waypoint.project.Files
+	(*Allowances)(nil),              // 8: waypoint.project.Allowances
+	(*Variable)(nil),                // 9: waypoint.project.Variable
+	(*App)(nil),                     // 10: waypoint.project.App
+	(*Predecessor)(nil),             // 11: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 12: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 13: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 14: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 15: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 16: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 17: waypoint.project.Workspace
+	(*Fork)(nil),                    // 18: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 19: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 20: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 21: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 22: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 23: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 24: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 25: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 26: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 27: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 28: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 29: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 30: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 31: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 32: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 33: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 34: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 35: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 36: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 37: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 38: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 39: waypoint.project.ChangeSecretsResponse
+	nil,                             // 40: waypoint.project.Files.TextsEntry
+	nil,                             // 41: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 42: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 43: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 44: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 45: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 46: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 47: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 48: waypoint.preview.Comparison
+	(*outdatedpb.Workspace)(nil),    // 49: waypoint.outdated.Workspace
+	(*backuppb.Failure)(nil),        // 50: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 51: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 52: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 53: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	42, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	42, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	9,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	8,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	8,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	43, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	44, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	45, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	44, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
-	7,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	5,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	46, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	47, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	4,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
-	2,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
-	3,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
-	48, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
-	0,  // 17: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	42, // 18: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	49, // 19: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	42, // 20: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	39, // 21: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	42, // 22: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	42, // 23: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	50, // 24: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	42, // 25: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	42, // 26: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	51, // 27: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	11, // 28: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	11, // 29: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	12, // 30: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	44, // 31: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	14, // 32: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	42, // 33: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	42, // 34: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	17, // 35: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	42, // 36: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	42, // 37: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	40, // 38: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	41, // 39: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	43, // 40: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	6,  // 41: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 42: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	10, // 43: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 44: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	10, // 45: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	6,  // 46: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 47: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 48: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	10, // 49: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 50: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	52, // 51: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	16, // 52: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	13, // 53: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	15, // 54: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	18, // 55: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	20, // 56: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	20, // 57: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	23, // 58: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	25, // 59: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	29, // 60: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	27, // 61: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	31, // 62: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	33, // 63: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	33, // 64: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	35, // 65: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	37, // 66: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	19, // 67: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	21, // 68: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	22, // 69: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	24, // 70: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	26, // 71: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	30, // 72: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	28, // 73: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	32, // 74: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	34, // 75: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	34, // 76: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	36, // 77: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	38, // 78: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	67, // [67:79] is the sub-list for method output_type
-	55, // [55:67] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	43, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	43, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	10, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	9,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	9,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	44, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	45, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	46, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	45, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	8,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	6,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	47, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	48, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	5,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	3,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
+	4,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
+	49, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
+	2,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
+	0,  // 18: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	43, // 19: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	50, // 20: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	43, // 21: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	40, // 22: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	43, // 23: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	43, // 24: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	51, // 25: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	43, // 26: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	43, // 27: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	52, // 28: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	12, // 29: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	12, // 30: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	13, // 31: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	45, // 32: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	15, // 33: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	43, // 34: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	43, // 35: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	18, // 36: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	43, // 37: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	43, // 38: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	41, // 39: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	42, // 40: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	44, // 41: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	7,  // 42: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 43: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	11, // 44: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 45: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	11, // 46: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	7,  // 47: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 48: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 49: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	11, // 50: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 51: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	53, // 52: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	17, // 53: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	14, // 54: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	16, // 55: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	19, // 56: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	21, // 57: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	21, // 58: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	24, // 59: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	26, // 60: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	30, // 61: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	28, // 62: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	32, // 63: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	34, // 64: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	34, // 65: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	36, // 66: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	38, // 67: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	20, // 68: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	22, // 69: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	23, // 70: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	25, // 71: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	27, // 72: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	31, // 73: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	29, // 74: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	33, // 75: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	35, // 76: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	35, // 77: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	37, // 78: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	39, // 79: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	68, // [68:80] is the sub-list for method output_type
+	56, // [56:68] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -3193,14 +3269,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[17].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

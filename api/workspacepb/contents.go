@@ -29,6 +29,9 @@ func (x *Contents) Describe() (phrases []string) {
 	if x.GetRestore().IsUnfinished() {
 		phrases = append(phrases, "an unfinished restore")
 	}
+	if x.GetImport() != nil {
+		phrases = append(phrases, "the record of its import")
+	}
 	return phrases
 }
 

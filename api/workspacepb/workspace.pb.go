@@ -40,6 +40,7 @@ type Contents struct {
 	FollowsBranch bool                   `protobuf:"varint,8,opt,name=follows_branch,json=followsBranch,proto3" json:"follows_branch,omitempty"`
 	Fork          *projectpb.Fork        `protobuf:"bytes,9,opt,name=fork,proto3" json:"fork,omitempty"`         // unset: it is no fork
 	Restore       *projectpb.Restore     `protobuf:"bytes,630,opt,name=restore,proto3" json:"restore,omitempty"` // unset: it was never restored
+	Import        *projectpb.Import      `protobuf:"bytes,860,opt,name=import,proto3" json:"import,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,6 +141,13 @@ func (x *Contents) GetFork() *projectpb.Fork {
 func (x *Contents) GetRestore() *projectpb.Restore {
 	if x != nil {
 		return x.Restore
+	}
+	return nil
+}
+
+func (x *Contents) GetImport() *projectpb.Import {
+	if x != nil {
+		return x.Import
 	}
 	return nil
 }
@@ -775,7 +783,7 @@ var File_api_workspacepb_workspace_proto protoreflect.FileDescriptor
 
 const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"\n" +
-	"\x1fapi/workspacepb/workspace.proto\x12\x12waypoint.workspace\x1a\x19api/backuppb/backup.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\"\xd6\x02\n" +
+	"\x1fapi/workspacepb/workspace.proto\x12\x12waypoint.workspace\x1a\x19api/backuppb/backup.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\"\x89\x03\n" +
 	"\bContents\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\x12\x18\n" +
@@ -787,7 +795,8 @@ const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"hasHistory\x12%\n" +
 	"\x0efollows_branch\x18\b \x01(\bR\rfollowsBranch\x12*\n" +
 	"\x04fork\x18\t \x01(\v2\x16.waypoint.project.ForkR\x04fork\x124\n" +
-	"\arestore\x18\xf6\x04 \x01(\v2\x19.waypoint.project.RestoreR\arestore\"V\n" +
+	"\arestore\x18\xf6\x04 \x01(\v2\x19.waypoint.project.RestoreR\arestore\x121\n" +
+	"\x06import\x18\xdc\x06 \x01(\v2\x18.waypoint.project.ImportR\x06import\"V\n" +
 	"\aBackups\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tof_volume\x18\x02 \x01(\bR\bofVolume\x12\x1a\n" +
@@ -865,34 +874,36 @@ var file_api_workspacepb_workspace_proto_goTypes = []any{
 	(*ForgetResponse)(nil),       // 14: waypoint.workspace.ForgetResponse
 	(*projectpb.Fork)(nil),       // 15: waypoint.project.Fork
 	(*projectpb.Restore)(nil),    // 16: waypoint.project.Restore
-	(*databasepb.Status)(nil),    // 17: waypoint.database.Status
-	(*backuppb.Store)(nil),       // 18: waypoint.backup.Store
+	(*projectpb.Import)(nil),     // 17: waypoint.project.Import
+	(*databasepb.Status)(nil),    // 18: waypoint.database.Status
+	(*backuppb.Store)(nil),       // 19: waypoint.backup.Store
 }
 var file_api_workspacepb_workspace_proto_depIdxs = []int32{
 	15, // 0: waypoint.workspace.Contents.fork:type_name -> waypoint.project.Fork
 	16, // 1: waypoint.workspace.Contents.restore:type_name -> waypoint.project.Restore
-	0,  // 2: waypoint.workspace.InspectResponse.contents:type_name -> waypoint.workspace.Contents
-	1,  // 3: waypoint.workspace.InspectResponse.backups:type_name -> waypoint.workspace.Backups
-	10, // 4: waypoint.workspace.GetSourcesResponse.sources:type_name -> waypoint.workspace.Source
-	17, // 5: waypoint.workspace.Source.status:type_name -> waypoint.database.Status
-	18, // 6: waypoint.workspace.Source.store:type_name -> waypoint.backup.Store
-	2,  // 7: waypoint.workspace.WorkspaceService.Inspect:input_type -> waypoint.workspace.InspectRequest
-	4,  // 8: waypoint.workspace.WorkspaceService.BeginFork:input_type -> waypoint.workspace.BeginForkRequest
-	6,  // 9: waypoint.workspace.WorkspaceService.CopySettings:input_type -> waypoint.workspace.CopySettingsRequest
-	8,  // 10: waypoint.workspace.WorkspaceService.GetSources:input_type -> waypoint.workspace.GetSourcesRequest
-	11, // 11: waypoint.workspace.WorkspaceService.FinishFork:input_type -> waypoint.workspace.FinishForkRequest
-	13, // 12: waypoint.workspace.WorkspaceService.Forget:input_type -> waypoint.workspace.ForgetRequest
-	3,  // 13: waypoint.workspace.WorkspaceService.Inspect:output_type -> waypoint.workspace.InspectResponse
-	5,  // 14: waypoint.workspace.WorkspaceService.BeginFork:output_type -> waypoint.workspace.BeginForkResponse
-	7,  // 15: waypoint.workspace.WorkspaceService.CopySettings:output_type -> waypoint.workspace.CopySettingsResponse
-	9,  // 16: waypoint.workspace.WorkspaceService.GetSources:output_type -> waypoint.workspace.GetSourcesResponse
-	12, // 17: waypoint.workspace.WorkspaceService.FinishFork:output_type -> waypoint.workspace.FinishForkResponse
-	14, // 18: waypoint.workspace.WorkspaceService.Forget:output_type -> waypoint.workspace.ForgetResponse
-	13, // [13:19] is the sub-list for method output_type
-	7,  // [7:13] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	17, // 2: waypoint.workspace.Contents.import:type_name -> waypoint.project.Import
+	0,  // 3: waypoint.workspace.InspectResponse.contents:type_name -> waypoint.workspace.Contents
+	1,  // 4: waypoint.workspace.InspectResponse.backups:type_name -> waypoint.workspace.Backups
+	10, // 5: waypoint.workspace.GetSourcesResponse.sources:type_name -> waypoint.workspace.Source
+	18, // 6: waypoint.workspace.Source.status:type_name -> waypoint.database.Status
+	19, // 7: waypoint.workspace.Source.store:type_name -> waypoint.backup.Store
+	2,  // 8: waypoint.workspace.WorkspaceService.Inspect:input_type -> waypoint.workspace.InspectRequest
+	4,  // 9: waypoint.workspace.WorkspaceService.BeginFork:input_type -> waypoint.workspace.BeginForkRequest
+	6,  // 10: waypoint.workspace.WorkspaceService.CopySettings:input_type -> waypoint.workspace.CopySettingsRequest
+	8,  // 11: waypoint.workspace.WorkspaceService.GetSources:input_type -> waypoint.workspace.GetSourcesRequest
+	11, // 12: waypoint.workspace.WorkspaceService.FinishFork:input_type -> waypoint.workspace.FinishForkRequest
+	13, // 13: waypoint.workspace.WorkspaceService.Forget:input_type -> waypoint.workspace.ForgetRequest
+	3,  // 14: waypoint.workspace.WorkspaceService.Inspect:output_type -> waypoint.workspace.InspectResponse
+	5,  // 15: waypoint.workspace.WorkspaceService.BeginFork:output_type -> waypoint.workspace.BeginForkResponse
+	7,  // 16: waypoint.workspace.WorkspaceService.CopySettings:output_type -> waypoint.workspace.CopySettingsResponse
+	9,  // 17: waypoint.workspace.WorkspaceService.GetSources:output_type -> waypoint.workspace.GetSourcesResponse
+	12, // 18: waypoint.workspace.WorkspaceService.FinishFork:output_type -> waypoint.workspace.FinishForkResponse
+	14, // 19: waypoint.workspace.WorkspaceService.Forget:output_type -> waypoint.workspace.ForgetResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_workspacepb_workspace_proto_init() }

@@ -15,7 +15,7 @@ import (
 // IsOffline reports whether the apps of a workspace must reach nothing outside. They are restored copies with the
 // secrets of apps that still run.
 func (tx *Tx) IsOffline(project, workspace string) bool {
-	return tx.Bucket().Trial() || tx.IsTest(project, workspace)
+	return tx.Bucket().Trial() || tx.IsTest(project, workspace) || tx.Fork(project, workspace).IsImportTrial()
 }
 
 // HasOffline reports whether the machines' firewalls must keep any workspace offline.

@@ -54,7 +54,7 @@ func FirstRelease(spec *jobpb.Spec) string {
 	switch {
 	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil, spec.GetAtomic():
 		return "0.4"
-	case spec.GetRehearsal():
+	case spec.GetRehearsal(), spec.GetImport() != nil:
 		return "0.4"
 	case spec.GetSkipBuild(), spec.GetFilesVersion() != 0:
 		return "0.3"

@@ -17,6 +17,7 @@ func (tx *Tx) WorkspaceContents(project, workspace string) *workspacepb.Contents
 	c := &workspacepb.Contents{
 		Fork:       tx.Fork(project, workspace),
 		Restore:    tx.WorkspaceRestore(project, workspace),
+		Import:     tx.Project(project).Import(workspace),
 		HasHistory: len(tx.WorkspaceCounters(project, workspace)) > 0,
 	}
 	for _, d := range tx.AppDeployments(ref, false, 0) {

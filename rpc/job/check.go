@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"regexp"
 
 	"google.golang.org/protobuf/proto"
 
@@ -38,7 +39,7 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 	if size := proto.Size(given); size > maxSpec {
 		return nil, errs.New(errs.Exhausted, "the job's spec has %d bytes and may have at most %d", size, maxSpec)
 	}
-	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given)); err != nil {
+	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given), checkNewVolumes(given)); err != nil {
 		return nil, err
 	}
 	spec := proto.CloneOf(given)
@@ -190,6 +191,19 @@ func checkCheckpoint(spec *jobpb.Spec) error {
 		return errs.New(errs.Invalid, "a job %q has no checkpoint: leave it out", spec.Verb())
 	case spec.GetWorkspace() == "" || spec.GetApp() != "" || spec.GetFork() != nil || isForParts:
 		return errs.New(errs.Invalid, "a restore needs a workspace, and no app, fork, volume or step")
+	}
+	return nil
+}
+
+// volumeName matches the names that Docker accepts for volumes.
+var volumeName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,127}$`)
+
+func checkNewVolumes(spec *jobpb.Spec) error {
+	for _, name := range spec.GetNewVolumes() {
+		if !volumeName.MatchString(name) {
+			return errs.New(errs.Invalid, `%q is no name for a volume: use up to 128 letters, digits, ".", "_" and "-"`,
+				names.Short(name))
+		}
 	}
 	return nil
 }

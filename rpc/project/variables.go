@@ -77,7 +77,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
 	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
 	hasBackups := len(project.GetBackups())+len(project.GetLeftOutVolumes()) > 0
-	hasRestores := len(project.GetRestores())+len(project.GetRestoreTests()) > 0
+	hasRestores := len(project.GetRestores())+len(project.GetRestoreTests())+len(project.GetImports()) > 0
 	if !hasValues && !hasOrigin && !hasBackups && !hasRestores && len(project.GetImageRecords()) == 0 {
 		return project
 	}
@@ -88,6 +88,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	project.AbandonedWorkspaces = nil
 	project.Restores = nil
 	project.RestoreTests = nil
+	project.Imports = nil
 	project.ImageRecords = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil

@@ -66,6 +66,8 @@ type Chosen struct {
 	Source string
 	// Pulled says that the engine has just pulled Source.
 	Pulled bool
+	// InCluster says that Source is in the runners' registries, so that its layers need not be compressed again.
+	InCluster bool
 	// Paths are added to the image from the image FilesFrom, which is in the engine too.
 	Paths     []string
 	FilesFrom string

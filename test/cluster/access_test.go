@@ -217,9 +217,9 @@ var admitted = map[string]string{
 	"waypoint.upload.UploadService/Put": "user node",
 	"waypoint.upload.UploadService/Get": "user job node",
 
-	"waypoint.image.ImageService/Provide": "runner",
+	"waypoint.image.ImageService/Provide": "user runner",
 	"waypoint.image.ImageService/Get":     "runner node",
-	"waypoint.image.ImageService/Copy":    "runner node",
+	"waypoint.image.ImageService/Copy":    "user runner node",
 	"waypoint.image.ImageService/InUse":   "runner",
 
 	"waypoint.logs.Logs/Stream":       "user job",

@@ -77,6 +77,9 @@ func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) 
 			req.Artifact.Description, err)
 		return shared, nil
 	}
+	if chosen.InCluster {
+		return shareArtifact(ctx, req, source)
+	}
 	inRegistry := pulled || chosen.Source != ""
 	if inRegistry && isMixedSwarm(ctx, e) {
 		// The engine has pulled the image only for its own architecture.
