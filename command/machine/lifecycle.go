@@ -46,14 +46,14 @@ func lifecycleFlags(f *cli.Flags, runJob JobRunner) *lifecycleRun {
 
 // run connects to the cluster, runs a procedure, prints its result, and closes all connections.
 func (r *lifecycleRun) run(
-	ctx context.Context, env *cli.Env, o *sshOptions,
+	ctx context.Context, env *cli.Env, o *SSHOptions,
 	fn func(context.Context, *procedure.Session) (*procedure.Result, error),
 ) error {
 	return r.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		r.env = env
 		r.Conn = cc
 		r.addrs = r.conn.Dialed.Addrs
-		config := o.config(env)
+		config := o.Config(env)
 		s := &procedure.Session{
 			Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now,
 			Dial: func(ctx context.Context, to string) (setup.Shell, error) { return ssh.Dial(ctx, config, to) },

@@ -16,7 +16,7 @@ func RemoveCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
 	var force bool
 	f.Bool(&force, "force", "go on although data or the quorum is lost, or something stops")
-	sshOptions := sshFlags(f)
+	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
 		Synopsis: "Take a machine out of the cluster",
@@ -90,7 +90,7 @@ handed over or moved through new backups, so that nothing is lost.
 // RecoverCommand returns the command "machine recover".
 func RecoverCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
-	sshOptions := sshFlags(f)
+	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
 		Synopsis: "Go on with the only machine that is left",

@@ -55,7 +55,7 @@ func newProgress(env *cli.Env) setup.Progress {
 
 // addOptions holds the flags of the commands that set up machines.
 type addOptions struct {
-	ssh                *sshOptions
+	ssh                *SSHOptions
 	from               *fromOptions
 	addrs, publicAddrs map[string]string
 	volumeDir          string
@@ -63,7 +63,7 @@ type addOptions struct {
 
 // addFlags adds the flags of the commands that set up machines.
 func addFlags(f *cli.Flags) *addOptions {
-	a := &addOptions{ssh: sshFlags(f), from: fromFlag(f)}
+	a := &addOptions{ssh: SSHFlags(f), from: fromFlag(f)}
 	f.Map(&a.addrs, "advertise",
 		"`name=address` at which the other machines reach a machine; may be repeated; default: one that works")
 	f.Map(&a.publicAddrs, "public-addr",
@@ -81,7 +81,7 @@ func (a *addOptions) options(env *cli.Env, destinations []string) (o setup.Optio
 	case len(destinations) > maxDestinations:
 		return o, cli.Usagef("a cluster has at most %d machines", maxDestinations)
 	}
-	o = setup.Options{Destinations: destinations, SSH: a.ssh.config(env), Progress: newProgress(env)}
+	o = setup.Options{Destinations: destinations, SSH: a.ssh.Config(env), Progress: newProgress(env)}
 	if o.Addrs, err = parseAddrs("advertise", a.addrs); err != nil {
 		return o, err
 	}

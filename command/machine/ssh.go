@@ -9,19 +9,19 @@ import (
 	"waypoint/machine/admin/ssh"
 )
 
-// sshOptions holds the flags of a command that reaches machines with ssh.
-type sshOptions struct{ configFile string }
+// SSHOptions holds the flags of a command that reaches machines with ssh.
+type SSHOptions struct{ configFile string }
 
-// sshFlags adds -ssh-config.
-func sshFlags(f *cli.Flags) *sshOptions {
-	o := &sshOptions{}
+// SSHFlags adds -ssh-config.
+func SSHFlags(f *cli.Flags) *SSHOptions {
+	o := &SSHOptions{}
 	f.String(&o.configFile, "ssh-config", "", complete.PredictFiles("*"),
 		"the `file` that ssh reads instead of ~/.ssh/config")
 	return o
 }
 
-// config returns how to run ssh. It may ask questions only if the command has a terminal.
-func (o *sshOptions) config(env *cli.Env) ssh.Config {
+// Config returns how to run ssh. It may ask questions only if the command has a terminal.
+func (o *SSHOptions) Config(env *cli.Env) ssh.Config {
 	cfg := ssh.Config{Environ: env.Environ, Interactive: env.Terminal.Is(env.Stdin)}
 	if o.configFile != "" {
 		cfg.ConfigFile = env.Path(o.configFile)

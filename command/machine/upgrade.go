@@ -11,7 +11,7 @@ import (
 // UpgradeCommand returns the command "machine upgrade".
 func UpgradeCommand() *cli.Command {
 	f := cli.NewFlags()
-	sshOptions := sshFlags(f)
+	sshOptions := SSHFlags(f)
 	from := fromFlag(f)
 	r := lifecycleFlags(f, nil)
 	return &cli.Command{
@@ -35,7 +35,7 @@ For a cluster that was set up by hand, run "waypoint machine init" first.`,
 					return nil, err
 				}
 				return procedure.Upgrade(ctx, s, source, func(ctx context.Context, options setup.Options) error {
-					options.SSH = sshOptions.config(env)
+					options.SSH = sshOptions.Config(env)
 					options.Cluster = clusterOf(r.conn, r.Conn)
 					return adopt(ctx, options)
 				})
