@@ -88,7 +88,7 @@ func bans() []ban {
 		{"errs internal protocol version" + notFeatures, aboveBase, "a package that every layer uses knows no layer"},
 		{
 			"internal -internal/access -internal/allowance -internal/backup -internal/bulk -internal/link -internal/logs " +
-				"-internal/sockopt -internal/token" + notFeatures,
+				"-internal/filetree -internal/sockopt -internal/token" + notFeatures,
 			"* -internal internal/access internal/backup internal/logs" + features,
 			"the small tools know nothing of Waypoint",
 		},
@@ -147,7 +147,7 @@ func entrypointPackages() []string {
 func entrypointLibraries() []string {
 	return []string{
 		"amount", "backoff", "clock", "environ", "handoff", "ids", "liveness", "logonce", "logs", "loopback", "pid1",
-		"serverlist", "procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window",
+		"serverlist", "procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window", "filetree",
 	}
 }
 

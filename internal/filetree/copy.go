@@ -1,0 +1,117 @@
+package filetree
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"os"
+	"path"
+	"strings"
+	"sync"
+
+	"waypoint/errs"
+)
+
+// Copy copies a file or a directory between two trees, as "cp -a" does. It leaves out the files that the target has
+// with the same size, time, mode and owner, and continues large files where an earlier Copy has stopped.
+type Copy struct {
+	From, To       Tree
+	Source, Target string
+	// Name is what the copy is called inside Target, if Target is a directory or ends with a slash. With "" or ".",
+	// Target gets the files of the directory Source.
+	Name     string
+	Mirror   bool      // deletes the files in the copy that the source lacks
+	Owner    *Owner    // replaces the owners of the files
+	Progress io.Writer // gets the tar stream too; it may be nil
+}
+
+// Run copies the files.
+func (c Copy) Run() (stats Stats, err error) {
+	unpack, err := c.plan()
+	if err != nil {
+		return stats, err
+	}
+	// The survey waits in a file, because the target cannot list and unpack at the same time.
+	survey, err := os.CreateTemp("", "waypoint-survey-")
+	if err != nil {
+		return stats, err
+	}
+	defer survey.Close()
+	_ = os.Remove(survey.Name()) // The open file stays.
+	buffered := bufio.NewWriter(survey)
+	_, err = c.To.Do(Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single}, noInput(), buffered)
+	if err := errors.Join(err, buffered.Flush()); err != nil {
+		return stats, err
+	}
+	if _, err := survey.Seek(0, io.SeekStart); err != nil {
+		return stats, err
+	}
+	err = pipe(func(w io.Writer) (err error) {
+		if c.Progress != nil {
+			w = io.MultiWriter(w, c.Progress)
+		}
+		stats, err = c.From.Do(Request{Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner}, survey, w)
+		return err
+	}, func(r io.Reader) error {
+		_, err := c.To.Do(unpack, r, io.Discard)
+		return err
+	})
+	return stats, err
+}
+
+// plan decides where the files go.
+func (c Copy) plan() (Request, error) {
+	source, err := Stat(c.From, c.Source)
+	if err != nil {
+		return Request{}, err
+	}
+	req := Request{Action: actionUnpack, Path: c.Target, Single: !source.Mode.IsDir(), Mirror: c.Mirror, Owner: c.Owner}
+	if c.Mirror && req.Single {
+		return req, errs.New(errs.Invalid, "%q is not a directory", c.Source)
+	}
+	if strings.HasSuffix(c.Target, "/") {
+		req.Path = c.Target + c.Name
+		req.KeepTop = true
+		return req, nil
+	}
+	target, err := Stat(c.To, c.Target+"/")
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return req, err
+	}
+	goesInside := target.Mode.IsDir()
+	// Without the marker, a second attempt would put the directory inside the one that the first attempt has made.
+	_, prefix := partsOf(".", false)
+	marker := prefix + digest(c.Name)
+	if goesInside && !req.Single {
+		_, err := Stat(c.To, path.Join(c.Target, marker))
+		goesInside = err != nil
+	}
+	if goesInside {
+		req.Path = path.Join(c.Target, c.Name)
+		req.KeepTop = true
+	} else if !req.Single {
+		req.Marker = marker
+	}
+	return req, nil
+}
+
+// pipe connects two functions, and returns the error of the one that has failed first.
+func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
+	r, w := io.Pipe()
+	failures := make(chan error, 2)
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		err := write(w)
+		if err != nil {
+			failures <- err
+		}
+		w.CloseWithError(err)
+	})
+	if err := read(r); err != nil {
+		failures <- err
+	}
+	r.Close()
+	writing.Wait()
+	close(failures)
+	return <-failures
+}

@@ -1,0 +1,200 @@
+// Package filetree lists, packs and unpacks the files below a directory, on this machine or at the other end of a
+// connection. Files travel as tar streams. No path and no link leads out of the directory, even if another program
+// changes the files meanwhile.
+//
+// It must not know volumes, nor what carries a connection.
+package filetree
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+)
+
+// AllLevels is the depth of a list without a limit.
+const AllLevels = -1
+
+// Action is what a Request asks for.
+type Action string
+
+// The actions. The functions with the same names describe most of them.
+const (
+	ActionList   Action = "list"
+	actionSurvey Action = "survey" // lists what the target of a Copy has already, as the input of actionPack
+	actionRead   Action = "read"
+	actionPack   Action = "pack"
+	actionUnpack Action = "unpack"
+	actionRemove Action = "remove"
+	actionCommit Action = "commit" // ends a connection
+)
+
+// Owner is the numeric owner of a file.
+type Owner struct{ UID, GID int }
+
+// Request is a call of a Tree. Clients and runners of different releases exchange it as JSON.
+type Request struct {
+	Action Action
+	Path   string // a link at its end is followed only if the path ends with a slash
+	Depth  int    // how many levels below Path are listed
+	Owner  *Owner // replaces the owners of the files
+
+	// The remaining fields are set by Copy.
+
+	Single  bool   // Path is the one file that is unpacked, and not a directory
+	Mirror  bool   // files that the source lacks are deleted
+	KeepTop bool   // the directory at Path keeps its owner and mode, if it is in use
+	Marker  string // the name of a file that the directory has until it is complete
+}
+
+// Stats count what a call has done.
+type Stats struct {
+	Files     int   `json:"files"`     // files and links that were copied
+	Bytes     int64 `json:"bytes"`     // of their content, without what an earlier attempt has copied
+	Unchanged int   `json:"unchanged"` // files that the target had already
+	Special   int   `json:"special"`   // sockets, pipes and devices, which are left out
+}
+
+// Tree is a directory with all that is below it. It takes one call at a time.
+type Tree interface {
+	Do(req Request, in io.Reader, out io.Writer) (Stats, error)
+}
+
+// Clean returns a path relative to the root of a tree, or "." for that root. It refuses "..".
+func Clean(name string) (string, error) {
+	if slices.Contains(strings.Split(name, "/"), "..") {
+		return "", errs.New(errs.Invalid, `the path %q has "..": name the file without that`, name)
+	}
+	return path.Join(".", name), nil
+}
+
+// isWithin reports whether a clean path is dir, or is below dir.
+func isWithin(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+// Dir is a Tree on this machine.
+type Dir struct {
+	Path   string
+	Within string // if set, requests must be about this path in the tree, or about one below it
+	// Shared is true on the disk of a server, where writes must leave room, and must not delay those of others.
+	Shared bool
+}
+
+// Do implements Tree. The error for a missing file has the kind NotFound.
+func (d Dir) Do(req Request, in io.Reader, out io.Writer) (Stats, error) {
+	stats, err := d.do(req, in, out)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errs.New(errs.NotFound, "%w", err)
+	} else if errs.Is(err, errs.Internal) {
+		err = errs.New(errs.Conflict, "%w", err)
+	}
+	return stats, err
+}
+
+func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
+	root, err := os.OpenRoot(d.Path)
+	if err != nil {
+		return Stats{}, err
+	}
+	defer root.Close()
+	if req.Action == actionRemove {
+		return Stats{}, readEntries(in, func(e Entry) error { return d.remove(root, e.Path) })
+	}
+	name, err := d.Admit(req.Path)
+	if err != nil {
+		return Stats{}, err
+	}
+	top := source{root: root, path: name, follows: strings.HasSuffix(req.Path, "/")}
+	switch req.Action {
+	case ActionList:
+		return Stats{}, top.walk(req.Depth, func(f found) error { return f.Encode(out) })
+	case actionSurvey:
+		return Stats{}, survey(root, name, req.Single, out)
+	case actionRead:
+		return Stats{}, top.walk(0, func(f found) error { return f.copyContent(out) })
+	case actionPack:
+		return pack(top, req, in, out)
+	case actionUnpack:
+		req.Path = name
+		return unpack(root, req, d.Shared, in)
+	}
+	return Stats{}, errs.New(errs.Unimplemented, "the action %q is unknown: upgrade the runner", req.Action)
+}
+
+// Admit is like Clean, but also refuses a path that is outside of Within.
+func (d Dir) Admit(given string) (string, error) {
+	name, err := Clean(given)
+	if err == nil && !isWithin(name, path.Join(".", d.Within)) {
+		err = errs.New(errs.PermissionDenied, "%q is outside of %q", given, d.Within)
+	}
+	return name, err
+}
+
+// remove deletes a file or a directory. The root is only emptied.
+func (d Dir) remove(root *os.Root, given string) error {
+	name, err := d.Admit(given)
+	if err != nil {
+		return err
+	}
+	if name == "." {
+		return removeWithPrefix(root, "")
+	}
+	return root.RemoveAll(name)
+}
+
+// List calls visit for a path, which it names ".", and for the files up to depth levels below it. Each directory is
+// followed by its files, sorted by name. Visit must not call the tree.
+func List(t Tree, name string, depth int, visit func(Entry) error) error {
+	return pipe(func(w io.Writer) error {
+		_, err := t.Do(Request{Action: ActionList, Path: name, Depth: depth}, noInput(), w)
+		return err
+	}, func(r io.Reader) error { return readEntries(r, visit) })
+}
+
+// Stat describes one file.
+func Stat(t Tree, name string) (entry Entry, err error) {
+	err = List(t, name, 0, func(e Entry) error {
+		entry = e
+		return nil
+	})
+	return entry, err
+}
+
+// Read writes the content of a regular file.
+func Read(t Tree, name string, w io.Writer) error {
+	_, err := t.Do(Request{Action: actionRead, Path: name}, noInput(), w)
+	return err
+}
+
+// Pack writes a tar stream. A directory is "./" in that stream, and any other file has its base name.
+func Pack(t Tree, name string, w io.Writer) (Stats, error) {
+	return t.Do(Request{Action: actionPack, Path: name}, noInput(), w)
+}
+
+// Unpack reads a tar stream into a directory, which it creates if necessary. Each file is replaced atomically. A
+// directory never takes the place of another kind of file, nor the reverse. Only root can keep the owners.
+func Unpack(t Tree, dir string, r io.Reader) (Stats, error) { return UnpackAs(t, dir, nil, r) }
+
+// UnpackAs is like Unpack, but gives all files to an owner, unless that is nil.
+func UnpackAs(t Tree, dir string, owner *Owner, r io.Reader) (Stats, error) {
+	return t.Do(Request{Action: actionUnpack, Path: dir, Owner: owner}, r, io.Discard)
+}
+
+// Remove deletes files, and directories with their files. They need not exist.
+func Remove(t Tree, names []string) error {
+	var list bytes.Buffer
+	for _, name := range names {
+		_ = Entry{Path: name}.Encode(&list) // A buffer does not fail.
+	}
+	_, err := t.Do(Request{Action: actionRemove}, &list, io.Discard)
+	return err
+}
+
+func noInput() io.Reader { return strings.NewReader("") }
