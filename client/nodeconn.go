@@ -29,7 +29,7 @@ const (
 	// The flow control windows have fixed sizes. To tune them, gRPC would ping the
 	// server with each answer, which costs as much as the call.
 	streamWindow = 256 << 10
-	connWindow   = 1 << 20
+	connWindow   = 4 << 20
 )
 
 var errDialedBefore = errors.New("the connection has ended")

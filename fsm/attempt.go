@@ -129,6 +129,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	settleUpgradeAfter(o, row)
 	dropSnapshotsOf(o, row)
 	dropEarlierBackups(o, row)
+	dropEarlierReads(o, row)
 	recordRestoreTest(o, row)
 	recordImageJob(o, row)
 	finishRestoreByDeployment(o, row)

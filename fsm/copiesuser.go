@@ -178,7 +178,8 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 	}
 	for _, job := range o.JobsOfProject(v.GetProject()) {
 		spec := job.GetSpec()
-		isAboutIt := spec.AboutVolume() && spec.GetWorkspace() == v.GetWorkspace() && spec.GetVolume() == v.GetName()
+		usesVolume := spec.AboutVolume() || spec.ServesFiles()
+		isAboutIt := usesVolume && spec.GetWorkspace() == v.GetWorkspace() && spec.GetVolume() == v.GetName()
 		if isAboutIt && !state.JobEnded(job) {
 			return errs.New(errs.Conflict, "job %s works on volume %s: wait for it, or cancel it",
 				job.GetId(), v.GetName())

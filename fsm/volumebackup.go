@@ -154,7 +154,7 @@ func stopBackups(o *op, app *apppb.Ref) {
 // checkVolumeJob refuses a job about a volume without backups. Before node protocol 4, the job service
 // refuses all jobs about volumes.
 func checkVolumeJob(o *op, spec *jobpb.Spec) error {
-	if !spec.AboutVolume() || !o.active(nodeVersion4) {
+	if !spec.AboutVolume() || spec.ServesFiles() || !o.active(nodeVersion4) {
 		return nil
 	}
 	switch b := o.VolumeBackups(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()); {

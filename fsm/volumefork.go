@@ -92,7 +92,7 @@ func checkNotRestoredMeanwhile(o *op, spec *jobpb.Spec, volume string) error {
 	began := o.caller.job.GetAssignedAt().AsTime()
 	for _, job := range o.Jobs(state.JobFilter{Project: spec.GetProject(), Workspace: from}) {
 		other := job.GetSpec()
-		restores := other.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && other.GetVolume() == volume
+		restores := other.AboutVolume() && !other.BesideApps() && other.GetVolume() == volume
 		overlaps := job.GetState() == jobpb.State_STATE_RUNNING || job.GetEndedAt().AsTime().After(began)
 		if restores && overlaps {
 			return errs.New(errs.Conflict, "job %s was restoring volume %s of workspace %s during the copy: "+

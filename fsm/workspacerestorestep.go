@@ -166,7 +166,7 @@ func errLost(project string, r *projectpb.Restore) error {
 // checkJobAwaitsRestore refuses a user's job that would start apps or back up files in a workspace that waits for its
 // data. Other such jobs fail when they record a deployment, a database or a volume.
 func checkJobAwaitsRestore(o *op, spec *jobpb.Spec) error {
-	usesData := spec.NeedsAppsAwake() || spec.AboutVolume()
+	usesData := spec.NeedsAppsAwake() || spec.AboutVolume() || (spec.ServesFiles() && spec.GetFiles().Writes())
 	helps := spec.RestoresWorkspace() || spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY
 	if o.caller.token == nil || !usesData || helps {
 		return nil

@@ -122,7 +122,11 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 		}
 		s.runner.forget(keyOf(kind.Finished.GetFence()))
 	case *runnerpb.Down_Keep:
-		s.runner.serveBackups(s.stream.Sticky, kind.Keep)
+		if kind.Keep.GetFence() == nil {
+			s.runner.serveBackups(s.stream.Sticky, kind.Keep)
+		} else if a := s.runner.attempt(keyOf(kind.Keep.GetFence())); a != nil {
+			passTicket(s.stream.Sticky, a, kind.Keep)
+		}
 	case *runnerpb.Down_ReportDisks:
 		s.reportDisks()
 	case *runnerpb.Down_Move:

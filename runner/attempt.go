@@ -51,6 +51,8 @@ type attempt struct {
 	report *jobpb.Report     // the result of an init job
 	cancel context.CancelCauseFunc
 
+	tickets chan filesTicket // announces the user of a job that serves files
+
 	// registration is what the cluster knew about the project at the assignment. A node of release 0.1 sends none.
 	registration *runnerpb.Registration
 
@@ -96,6 +98,7 @@ func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
 		stored:       assign.GetProjectVariables(),
 		assign:       assign,
 		registration: assign.GetRegistration(),
+		tickets:      make(chan filesTicket, 1),
 		confirmed:    make(chan struct{}),
 		expires:      time.Now().Add(lease - margin),
 	}

@@ -110,6 +110,8 @@ func (o *operation) run(ctx context.Context) error {
 		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_VOLUME_CREATE:
 		return createVolumes(ctx, o)
+	case jobpb.Operation_OPERATION_VOLUME_FILES, jobpb.Operation_OPERATION_VOLUME_REPLACE:
+		return serveFiles(ctx, o)
 	case jobpb.Operation_OPERATION_VOLUME_PLACE:
 		return placeStage{o}.run(ctx)
 	}

@@ -162,7 +162,10 @@ func (s workspaceStage) awaitBackups(ctx context.Context) error {
 		Workspace: s.spec.GetWorkspace(),
 		States:    []jobpb.State{jobpb.State_STATE_RUNNING},
 	}
-	readsVolume := func(job *jobpb.Job) bool { return job.GetSpec().BesideApps() || job.GetSpec().SavesCheckpoint() }
+	readsVolume := func(job *jobpb.Job) bool {
+		spec := job.GetSpec()
+		return spec.BesideApps() || spec.SavesCheckpoint() || spec.ServesFiles()
+	}
 	haveEnded := func() bool {
 		answer, err := s.jobs.List(ctx, request)
 		return err == nil && !slices.ContainsFunc(answer.GetJobs(), readsVolume)

@@ -228,7 +228,7 @@ func (tx *Tx) JobsWorkedOn(runnerID string) []*jobpb.Job {
 
 // SlotsInUse returns how many slots of a runner its running jobs occupy.
 func (tx *Tx) SlotsInUse(runnerID string) int {
-	return len(slices.DeleteFunc(tx.JobsWorkedOn(runnerID), func(j *jobpb.Job) bool { return j.GetSpec().SavesCheckpoint() }))
+	return len(slices.DeleteFunc(tx.JobsWorkedOn(runnerID), func(j *jobpb.Job) bool { return !j.GetSpec().OccupiesSlot() }))
 }
 
 // JobsEndedBeyond skips the keep jobs that ended last, and lists at most limit of the jobs that ended earlier.

@@ -39,7 +39,7 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 	if size := proto.Size(given); size > maxSpec {
 		return nil, errs.New(errs.Exhausted, "the job's spec has %d bytes and may have at most %d", size, maxSpec)
 	}
-	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given), checkNewVolumes(given)); err != nil {
+	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given), checkNewVolumes(given), checkFiles(given)); err != nil {
 		return nil, err
 	}
 	spec := proto.CloneOf(given)
@@ -204,6 +204,24 @@ func checkNewVolumes(spec *jobpb.Spec) error {
 			return errs.New(errs.Invalid, `%q is no name for a volume: use up to 128 letters, digits, ".", "_" and "-"`,
 				names.Short(name))
 		}
+	}
+	return nil
+}
+
+// checkFiles checks a job that serves the files of a volume.
+func checkFiles(spec *jobpb.Spec) error {
+	work := spec.GetFiles()
+	_, isKnown := jobpb.FilesWork_Access_name[int32(work.GetAccess())]
+	replaces := work.GetAccess() == jobpb.FilesWork_ACCESS_REPLACE
+	switch {
+	case !spec.ServesFiles():
+		return nil
+	case !isKnown || work.GetAccess() == jobpb.FilesWork_ACCESS_UNSPECIFIED || replaces == spec.ServesFilesBesideApps():
+		return errs.New(errs.Invalid, "a job %q cannot have the access %s", spec.Verb(), work.GetAccess())
+	case spec.GetApp() != "" || spec.GetFork() != nil || !filepath.IsLocal("./"+work.GetPath()):
+		return errs.New(errs.Invalid, "a job %q needs a path inside its volume, and no app or fork", spec.Verb())
+	case work.Writes() && spec.GetBackupAt() != nil:
+		return errs.New(errs.Invalid, "snapshots and backups cannot be changed: leave out the time")
 	}
 	return nil
 }

@@ -100,6 +100,10 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			`%q needs release 0.3 on all servers: see "waypoint operator upgrade check"`, spec.Verb())
 	}
+	if spec.ServesFiles() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Unimplemented,
+			`the files of volumes need release 0.4 on all servers: see "waypoint operator upgrade check"`)
+	}
 	usesBackups := spec.BacksUpWorkspace() || spec.RestoresWorkspace()
 	if usesBackups && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
 		return nil, errs.New(errs.Unimplemented,

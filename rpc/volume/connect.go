@@ -30,14 +30,13 @@ type chunks interface {
 
 // ticket is a connection that waits for its keeper.
 type ticket struct {
-	tokenID  string // id of the token of the keeper's runner
+	tokenID  string // id of the token of the keeper's runner, or of the job that serves files
 	caller   serverStream
 	accepted chan struct{} // closed by Accept
 	ended    chan error    // receives the result of Accept
 }
 
-// Connect connects a job with the keeper of its volume's backups, through the home node of that machine's runner. It
-// never returns errs.Unavailable, because the caller would blame this node and leave it.
+// Connect connects a job with the keeper of its volume's backups, through the home node of that machine's runner.
 func (s *Service) Connect(stream serverStream) error {
 	ctx := stream.Context()
 	open, err := firstOf(stream)
@@ -46,6 +45,9 @@ func (s *Service) Connect(stream serverStream) error {
 	}
 	tx := s.cfg.State.ReadLocal(ctx)
 	fromNode := call.From(ctx).Caller == policypb.Caller_CALLER_NODE
+	if fromNode && open.GetJobId() != "" {
+		return s.connectJob(stream, open.GetJobId())
+	}
 	if !fromNode {
 		_, b, err := volumeOfJob(ctx, tx)
 		if err != nil {
@@ -59,7 +61,7 @@ func (s *Service) Connect(stream serverStream) error {
 			continue
 		}
 		if r.GetNodeId() == s.cfg.NodeID {
-			err = s.await(stream, r, open.GetRepository())
+			err = s.await(stream, r.GetId(), r.GetTokenId(), &runnerpb.Keep{Repository: open.GetRepository()})
 			break
 		}
 		if !fromNode { // A connection is forwarded at most once.
@@ -67,6 +69,11 @@ func (s *Service) Connect(stream serverStream) error {
 			break
 		}
 	}
+	return withoutBlame(err)
+}
+
+// withoutBlame replaces the kind errs.Unavailable, because the caller would blame this node and leave it.
+func withoutBlame(err error) error {
 	if errs.Is(err, errs.Unavailable) {
 		return errs.New(errs.Conflict, "%w", err)
 	}
@@ -80,11 +87,11 @@ func firstOf(stream serverStream) (*volumepb.Chunk, error) {
 	return stream.Recv()
 }
 
-// await asks a runner of this node to accept a connection, and returns when the connection has ended.
-func (s *Service) await(caller serverStream, keeper *runnerpb.Runner, repository string) error {
+// await asks a runner of this node to accept a connection with a token, and returns when the connection has ended.
+func (s *Service) await(caller serverStream, runnerID, tokenID string, keep *runnerpb.Keep) error {
 	id := rand.Text()
 	t := &ticket{
-		tokenID:  keeper.GetTokenId(),
+		tokenID:  tokenID,
 		caller:   caller,
 		accepted: make(chan struct{}),
 		ended:    make(chan error, 1),
@@ -92,8 +99,8 @@ func (s *Service) await(caller serverStream, keeper *runnerpb.Runner, repository
 	s.mu.Lock()
 	s.tickets[id] = t
 	s.mu.Unlock()
-	keep := &runnerpb.Keep{Ticket: id, Repository: repository}
-	if s.cfg.Send(keeper.GetId(), &runnerpb.Down{Kind: &runnerpb.Down_Keep{Keep: keep}}) {
+	keep.Ticket = id
+	if s.cfg.Send(runnerID, &runnerpb.Down{Kind: &runnerpb.Down_Keep{Keep: keep}}) {
 		waiting, cancel := context.WithTimeout(caller.Context(), openTimeout)
 		defer cancel()
 		select {

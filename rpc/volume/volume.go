@@ -1,5 +1,6 @@
 // Package volume serves the volumes of projects and how they are backed up, and connects the jobs that back them
-// up with the machines that keep the backups. It must not know restic, and keeps nothing of what it passes on.
+// up with the machines that keep the backups, and users with the jobs that serve files. It must not know restic, and
+// keeps nothing of what it passes on.
 package volume
 
 import (
@@ -191,7 +192,7 @@ func (s *Service) GetWork(ctx context.Context, req *volumepb.GetWorkRequest) (*v
 	if b.IsDefault() {
 		return s.restoringWork(tx, job.GetSpec(), v, b)
 	}
-	return s.workWith(tx, v, b, false)
+	return s.workWith(tx, v, b, job.GetSpec().ServesFiles())
 }
 
 // workWith returns a volume and its backups with their secrets. Only a key for the cluster's bucket can be read-only.
@@ -225,7 +226,8 @@ func volumeOfJob(ctx context.Context, tx *state.Tx) (*deploymentpb.Volume, *volu
 	}
 	p := tx.Project(spec.GetProject())
 	b := tx.VolumeBackups(spec.GetProject(), workspace, spec.GetVolume())
-	if (!spec.AboutVolume() && !forksBackup) || b == nil {
+	readsBackup := forksBackup || (spec.ServesFiles() && spec.GetBackupAt() != nil)
+	if (!spec.AboutVolume() && !readsBackup) || b == nil {
 		return nil, nil, errs.New(errs.Invalid, "only a job about a volume can do this")
 	}
 	return p.Volume(workspace, spec.GetVolume()), b, nil

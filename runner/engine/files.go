@@ -4,8 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 
 	"github.com/moby/moby/client"
 )
@@ -42,6 +45,33 @@ func (f File) Import(ctx context.Context, e *Engine, name string, changes ...str
 		return err
 	}
 	return ImportArchive(ctx, e, archive, name, changes...)
+}
+
+// Provide is like Import, but keeps an image that has only this very file already. It returns the image's ID, because a
+// build could give the name to another image.
+func (f File) Provide(ctx context.Context, e *Engine, name string) (string, error) {
+	archive, err := f.archive()
+	if err != nil {
+		return "", err
+	}
+	hash := sha256.New()
+	_, _ = io.Copy(hash, archive) // Both are in memory.
+	layers := []string{fmt.Sprintf("sha256:%x", hash.Sum(nil))}
+	old, err := e.ImageInspect(ctx, name)
+	if err == nil && slices.Equal(old.RootFS.Layers, layers) {
+		return old.ID, nil
+	}
+	if err := f.Import(ctx, e, name); err != nil {
+		return "", err
+	}
+	if len(old.RepoTags) == 1 {
+		_, _ = e.ImageRemove(ctx, old.ID, client.ImageRemoveOptions{}) // A container may still use it.
+	}
+	made, err := e.ImageInspect(ctx, name)
+	if err == nil && !slices.Equal(made.RootFS.Layers, layers) {
+		err = fmt.Errorf("another program has replaced the image %s", name)
+	}
+	return made.ID, err
 }
 
 // ImportArchive is like File.Import, for all files of a tar archive.

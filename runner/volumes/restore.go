@@ -114,7 +114,7 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 
 	j.Progress("replacing the files")
 	recorded := j.work.GetVolume()
-	before := recorded.GetSource() + "-before-" + j.AssignedAt.Format("20060102-150405")
+	before := j.beforeName()
 	started, err := j.volume.Replace(ctx, dockervolume.Replacement{
 		From:       toolbox,
 		Image:      j.image(),
@@ -149,6 +149,11 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 		}
 	}
 	return message, nil
+}
+
+// beforeName returns the name of the Docker volume that keeps the replaced files of a plain volume.
+func (j *openJob) beforeName() string {
+	return j.work.GetVolume().GetSource() + "-before-" + j.AssignedAt.Format("20060102-150405")
 }
 
 // reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.

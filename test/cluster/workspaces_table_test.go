@@ -198,6 +198,8 @@ var confinements = []struct {
 	{"VolumeService/GetStore", exempt, ofJob},
 	{"VolumeService/GetWork", exempt, ofJob},
 	{"VolumeService/Report", exempt, ofJob},
+	{"VolumeService/OpenFiles", refuses, `job_id:"$JOB"`},
+	{"VolumeService/AcceptFiles", exempt, ofJob},
 	{"VolumeService/Connect", exempt, ofJob},
 
 	{"WorkspaceService/Inspect", hides, `project:"shop" workspace:"default"`},

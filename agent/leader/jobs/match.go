@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 )
@@ -28,12 +29,12 @@ type capacity struct {
 func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]assignment) capacity {
 	busy := make(map[string]int)
 	for _, job := range running {
-		if assigning[job.GetId()].job == nil && !job.GetSpec().SavesCheckpoint() {
+		if assigning[job.GetId()].job == nil && job.GetSpec().OccupiesSlot() {
 			busy[job.GetRunnerId()]++
 		}
 	}
 	for _, a := range assigning {
-		if !a.job.GetSpec().SavesCheckpoint() {
+		if a.job.GetSpec().OccupiesSlot() {
 			busy[a.runner]++
 		}
 	}
@@ -85,7 +86,7 @@ func assign(
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
 // machine or its server's is down, although it is still attached.
 func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected []assignment) {
-	if !c.tx.HasCopies() && !c.expectsParts && c.tx.Bucket() == nil {
+	if !c.tx.HasCopies() && !c.expectsParts && c.tx.Bucket() == nil && !slices.ContainsFunc(c.tx.Projects(), hasVolumes) {
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
@@ -103,6 +104,8 @@ func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected [
 	}
 	return selected
 }
+
+func hasVolumes(p *projectpb.Project) bool { return len(p.GetVolumes()) > 0 }
 
 // isBlocked reports whether a job must wait for one that runs.
 func isBlocked(tx *state.Tx, job *jobpb.Job) bool {

@@ -40,6 +40,9 @@ func (s *scan) checkJobs() {
 		if spec.ChecksImages() || job.IsEmptyUpdate() {
 			continue // The list of images has its result.
 		}
+		if spec.ServesFiles() {
+			continue // Its user has seen the result.
+		}
 		if spec.TestsRestore() {
 			continue // The status of the backups has its result.
 		}

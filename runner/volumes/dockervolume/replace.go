@@ -33,7 +33,7 @@ const (
 
 // Replacement is the input of Volume.Replace.
 type Replacement struct {
-	From   *Toolbox // a toolbox from Scratch that has the new files in ScratchDir + DataDir
+	From   *Toolbox // a toolbox from Scratch that has the new files in ScratchDir + DataDir; nil if Staged has them
 	Image  string   // the image of the toolbox that copies the files; it needs a shell
 	Before string   // the name for a new volume, which gets the files that the volume has now
 	// Serving has the IDs of the deployments that should run. They are started if nothing with the volume runs, as
@@ -261,16 +261,11 @@ func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err erro
 	// The engine uses these labels only if it has to create the volume.
 	labels := engine.VolumeLabels(v.app)
 	labels[engine.LabelVolumeID] = ids.New()
-	t, err := v.startToolbox(ctx, r.Image, container.HostConfig{
-		VolumesFrom: []string{r.From.id},
-		Mounts:      []mount.Mount{engine.VolumeAt(v.name, DataDir, labels), engine.VolumeAt(before, "/before", nil)},
-	})
+	run, err := v.prepareSwap(ctx, r, engine.VolumeAt(v.name, DataDir, labels), engine.VolumeAt(before, "/before", nil))
 	if err != nil {
 		return true, err
 	}
-	command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint)}
-	code, err := t.exec(ctx, command, nil, v.output, v.output)
-	t.Close(ctx)
+	code, err := run()
 	switch {
 	case err == nil && code == 0:
 		return true, nil
@@ -299,17 +294,12 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 	if err != nil {
 		return true, err
 	}
-	data := engine.WithCopies(engine.VolumeAt(r.Copies.Source, DataDir, nil), r.Copies.ID, r.Copies.Path)
-	data.VolumeOptions.NoCopy = true
 	before := mount.Mount{Type: mount.TypeBind, Source: snapshot, Target: "/before", ReadOnly: true}
-	host := container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{data, before}}
-	t, err := v.startToolbox(ctx, r.Image, host)
+	run, err := v.prepareSwap(ctx, r, copiesMount(r.Copies.Volume), before)
 	if err != nil {
 		return true, err
 	}
-	command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint), "kept"}
-	code, err := t.exec(ctx, command, nil, v.output, v.output)
-	t.Close(ctx)
+	code, err := run()
 	switch {
 	case err != nil:
 	case code == 0 || code == swapUndone:
@@ -326,4 +316,30 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 			"cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host)
 	}
 	return true, nil
+}
+
+// prepareSwap makes the container that swaps the files, and changes nothing. The result runs swapScript, or the
+// entrypoint's equivalent for staged files, and returns the exit code.
+func (v *Volume) prepareSwap(ctx context.Context, r Replacement, data, before mount.Mount) (func() (int, error), error) {
+	host := container.HostConfig{Mounts: []mount.Mount{data, before}}
+	kept := ""
+	if before.ReadOnly {
+		kept = "kept"
+	}
+	if r.From == nil {
+		// The engine would create an empty volume in place of one that somebody has pruned.
+		if exists, err := hasVolume(ctx, v.engine, v.Staged()); !exists {
+			return nil, errors.Join(errs.New(errs.Conflict, "the uploaded files are gone: repeat the command"), err)
+		}
+		host.Mounts = append(host.Mounts, engine.VolumeAt(v.Staged(), stagedDir, nil))
+		id, err := v.createHelper(ctx, r.Entrypoint, host, []string{"--swap", stagedDir, DataDir, before.Target, kept})
+		return func() (int, error) { return v.runHelper(ctx, id, nil, v.output) }, err
+	}
+	host.VolumesFrom = []string{r.From.id}
+	t, err := v.startToolbox(ctx, r.Image, host)
+	return func() (int, error) {
+		defer t.Close(ctx)
+		command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint), kept}
+		return t.exec(ctx, command, nil, v.output, v.output)
+	}, err
 }

@@ -40,10 +40,17 @@ func (r *Repository) Restore(
 	if err := r.query(ctx, &stats, "stats", s.ID); err != nil {
 		return 0, err
 	}
+	return stats.Size, r.restore(ctx, s, dir, stats.Size, copies, progress)
+}
+
+// restore restores the files that restic's filters select. Size is the sum of their lengths.
+func (r *Repository) restore(
+	ctx context.Context, s Snapshot, dir string, size, copies uint64, progress func(percent int), filters ...string,
+) error {
 	args := []string{"restore", "--json", "--no-lock", "--verify", "--target=" + dir, s.ID}
 	// Further copies keep the holes of sparse files. Whether the first copy does depends on restic's release.
-	sparseSize := s.diskUsage(stats.Size)
-	firstCopy := stats.Size
+	sparseSize := s.diskUsage(size)
+	firstCopy := size
 	if r.restoresSparse(ctx) {
 		args = append(args, "--sparse")
 		firstCopy = sparseSize
@@ -51,11 +58,10 @@ func (r *Repository) Restore(
 	const reserve = 64 << 20 // bytes that stay free for the machine's apps
 	need := firstCopy + (copies-1)*sparseSize + reserve
 	if free, known := r.freeSpace(ctx, dir); known && free < need {
-		return 0, errs.New(errs.Exhausted, "this needs %s on the disk of the Docker engine, and %s are free",
+		return errs.New(errs.Exhausted, "this needs %s on the disk of the Docker engine, and %s are free",
 			amount.Bytes(need), amount.Bytes(free))
 	}
-	err := r.run(ctx, progressWriter(progress, &struct{}{}), nil, args...)
-	return stats.Size, err
+	return r.run(ctx, progressWriter(progress, &struct{}{}), nil, append(args, filters...)...)
 }
 
 // diskUsage returns how many bytes the files of a snapshot need, given the sum of their lengths.

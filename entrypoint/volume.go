@@ -1,0 +1,69 @@
+package entrypoint
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"waypoint/entrypoint/copytree"
+	"waypoint/internal/filetree"
+)
+
+// swapUndone is the exit code of "--swap" if the volume is as it was.
+const swapUndone = 20
+
+// serveFiles serves the files at a path in a directory on standard input and output.
+func serveFiles(dir, path string, writes bool) error {
+	tree := filetree.Dir{Path: dir, Within: path, Shared: true}
+	err := filetree.Serve(&filetree.Pipes{In: os.Stdin, Out: os.Stdout}, tree)
+	if err != nil || !writes {
+		return err
+	}
+	return tree.Sync()
+}
+
+// stageFiles serves a directory whose files will replace those of a volume. It begins with the volume's owner and mode.
+func stageFiles(dir, volume string) error {
+	info, err := os.Stat(volume)
+	if err != nil {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	if err := errors.Join(os.Chown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, info.Mode()&^fs.ModeDir)); err != nil {
+		return err
+	}
+	return serveFiles(dir, ".", true)
+}
+
+// swapFiles replaces the files of a volume by the staged ones. It first copies them to the directory before, unless
+// they are kept there already. After a failure it puts them back, and exits with swapUndone.
+func swapFiles(staged, volume, before string, isKept bool) (err error) {
+	if !isKept {
+		err = overwrite(volume, before)
+	}
+	if err == nil {
+		err = overwrite(staged, volume)
+		if err == nil {
+			return nil
+		}
+		if undoErr := overwrite(before, volume); undoErr != nil {
+			return errors.Join(err, undoErr)
+		}
+	}
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(swapUndone)
+	return nil
+}
+
+func overwrite(from, to string) error {
+	target := filetree.Dir{Path: to}
+	if err := filetree.Remove(target, []string{"."}); err != nil {
+		return err
+	}
+	if err := copytree.Copy(from, to); err != nil {
+		return err
+	}
+	return target.Sync()
+}
