@@ -34,6 +34,7 @@ func commands() cli.Table {
 func synonyms(name string) []string {
 	switch {
 	case name == "exec list": // "waypoint exec ls" runs the program ls.
+	case name == "volume list": // "waypoint volume ls" also lists files.
 	case strings.HasSuffix(name, " list"):
 		return []string{"ls"}
 	case strings.HasSuffix(name, " remove"):
@@ -152,6 +153,8 @@ func appCommands() cli.Table {
 		{Name: "schedule stop", New: scheduleStopCommand},
 		group(headingRunning, "volume", "List, move, back up and restore volumes", "waypoint volume list"),
 		{Name: "volume list", New: volumeListCommand},
+		{Name: "volume ls", New: volumeLsCommand},
+		{Name: "volume cp", New: volumeCpCommand},
 		{Name: "volume move", New: volumeMoveCommand},
 		{Name: "volume snapshots", New: volumeSnapshotsCommand},
 		{Name: "volume delete-snapshot", New: volumeDeleteSnapshotCommand},

@@ -34,24 +34,28 @@ The list includes the volumes with copies that destroyed projects have left.`,
 			waypoint volume list -workspace=staging -json`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				volumes, err := listVolumes(ctx, cc, ref)
-				if err != nil {
-					return err
-				}
-				if ref.GetApp() == "" {
-					others, err := unlistedVolumes(ctx, cc, ref, volumes)
-					if err != nil {
-						return err
-					}
-					volumes = append(volumes, others...)
-				}
-				return list.conn.Show(env, &volumepb.ListResponse{Volumes: volumes}, func(w io.Writer) error {
-					return showVolumes(w, env, volumes)
-				})
-			})
+			return runVolumeList(ctx, env, list, args)
 		},
 	}
+}
+
+func runVolumeList(ctx context.Context, env *cli.Env, list *listFlags, args []string) error {
+	return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
+		volumes, err := listVolumes(ctx, cc, ref)
+		if err != nil {
+			return err
+		}
+		if ref.GetApp() == "" {
+			others, err := unlistedVolumes(ctx, cc, ref, volumes)
+			if err != nil {
+				return err
+			}
+			volumes = append(volumes, others...)
+		}
+		return list.conn.Show(env, &volumepb.ListResponse{Volumes: volumes}, func(w io.Writer) error {
+			return showVolumes(w, env, volumes)
+		})
+	})
 }
 
 // listVolumes returns the volumes that projects have.

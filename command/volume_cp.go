@@ -1,0 +1,258 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/jobpb"
+	"waypoint/client/files"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/internal/amount"
+	"waypoint/internal/filetree"
+	"waypoint/internal/resume"
+)
+
+// transferPatience is how long a broken transfer is tried again. It outlasts the takeover of a volume.
+const transferPatience = 2 * time.Minute
+
+func volumeCpCommand() *cli.Command {
+	f := cli.NewFlags()
+	t := &fileTransfer{}
+	t.addAt(f)
+	var owner string
+	f.String(&owner, "owner", "", complete.PredictAnything, "give the uploaded files to `UID:GID`, instead of keeping their owners")
+	f.Bool(&t.replaces, "replace", "replace all files of the volume by those of a directory or a tar stream")
+	approve := cli.ApprovalFlag(f)
+	t.jobFlags = newVolumeJobFlags(f)
+	return &cli.Command{
+		Synopsis: "Copy files to or from a volume",
+		Args:     "SOURCE TARGET",
+		Help: `One argument is VOLUME:PATH. The other is a path on this machine, or "-" for a tar stream. As with "cp -a",
+the source goes inside a target that is a directory or ends with a slash, and DIR/. stands for the files of DIR.
+Modes, times, links and numeric owners are kept; a download keeps owners only for root.
+
+Files with the same name are overwritten while the apps run, unless they have the same size and time. After a break,
+the same command continues where it has stopped. An upload to a volume with copies ends when a copy has it.
+
+With -replace, the files are uploaded first. Then the volume's apps stop, its present files are kept as in
+"waypoint volume restore", and the apps start with the new files.
+
+` + volumeFilesHelp,
+		Examples: `waypoint volume cp photo.jpg uploads:/2026/
+			waypoint volume cp -owner=33:33 ./uploads/. uploads:/
+			waypoint volume cp -at=10:30 uploads:/2026/photo.jpg .
+			waypoint volume cp uploads:/ - | gzip >uploads.tar.gz
+			waypoint volume cp -replace ./uploads uploads:/`,
+		Flags: f,
+		Complete: func(ctx context.Context, env *cli.Env) []string {
+			here, _ := fs.Glob(os.DirFS(env.Dir), "*")
+			return append(f.FromCluster(volumeRoots)(ctx, env), here...)
+		},
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if f.IsSet("at") && t.at == "" {
+				return cli.Usagef("-at needs a time")
+			}
+			if err := t.parse(env, args, owner); err != nil {
+				return err
+			}
+			return t.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				if t.replaces {
+					question := fmt.Sprintf("All files of volume %s are replaced. Its apps stop meanwhile, and its present "+
+						"files are kept. Replace them?", inWorkspace(t.volume.Volume, t.volume.Workspace))
+					if err := approve.Confirm(env, output.Escape(question)); err != nil {
+						return err
+					}
+				}
+				return t.run(ctx, env, cc)
+			})
+		},
+	}
+}
+
+// fileTransfer is a run of "volume cp".
+type fileTransfer struct {
+	filesFlags
+	replaces bool
+	uploads  bool
+	isStream bool
+	volume   files.Options
+	copy     filetree.Copy // without the tree of the volume
+}
+
+// cutVolume splits VOLUME:PATH. A path on this machine can have a colon after a slash.
+func cutVolume(arg string) (volume, path string, ok bool) {
+	volume, path, ok = strings.Cut(arg, ":")
+	return volume, "/" + path, ok && volume != "" && !strings.Contains(volume, "/")
+}
+
+func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err error) {
+	if len(args) != 2 || args[0] == "" || args[1] == "" {
+		return cli.Usagef("name a source and a target, such as: photo.jpg uploads:/2026/")
+	}
+	_, _, downloads := cutVolume(args[0])
+	_, _, t.uploads = cutVolume(args[1])
+	remote, local := args[0], args[1]
+	if t.uploads {
+		remote, local = local, remote
+	}
+	volume, inVolume, _ := cutVolume(remote)
+	t.isStream = local == "-"
+	switch {
+	case downloads == t.uploads:
+		return cli.Usagef("exactly one argument must be VOLUME:PATH; write ./NAME for a local file with a colon")
+	case t.uploads && t.at != "":
+		return cli.Usagef("-at is for downloads: snapshots and backups cannot be changed")
+	case downloads && (t.replaces || owner != ""):
+		return cli.Usagef("-replace and -owner are for uploads")
+	case t.replaces && path.Clean(inVolume) != "/":
+		return cli.Usagef("-replace is for a whole volume: use the target %s:/", volume)
+	case t.isStream && downloads && (t.conn.JSON || env.Terminal.Is(env.Stdout)):
+		return cli.Usagef("the tar stream needs standard output: redirect it to a file or a program, without -json")
+	}
+	if owner != "" {
+		var uid, gid uint32
+		if _, err := fmt.Sscanf(owner+"\n", "%d:%d\n", &uid, &gid); err != nil {
+			return cli.Usagef("-owner needs two numbers, such as 33:33")
+		}
+		t.copy.Owner = &filetree.Owner{UID: int(uid), GID: int(gid)}
+	}
+	t.volume, err = t.options(env, volume, inVolume)
+	if err != nil {
+		return err
+	}
+	if t.uploads {
+		return t.planUpload(env, local)
+	}
+	return t.planDownload(env, local)
+}
+
+func (t *fileTransfer) planUpload(env *cli.Env, local string) error {
+	t.volume.Access = jobpb.FilesWork_ACCESS_WRITE
+	if t.replaces {
+		t.volume.Access = jobpb.FilesWork_ACCESS_REPLACE
+	}
+	if t.isStream {
+		return nil
+	}
+	t.copy.Target, t.copy.Mirror = t.volume.Path, t.replaces
+	source := filepath.Clean(env.Path(local))
+	t.copy.Name = path.Base(local)
+	if t.replaces || t.copy.Name == ".." || t.copy.Name == "/" {
+		t.copy.Name = "."
+	}
+	if t.copy.Name == "." || strings.HasSuffix(local, "/") {
+		source += "/." // The source must be a directory, or a link to one.
+	}
+	dir, name := filepath.Split(source)
+	t.copy.From, t.copy.Source = filetree.Dir{Path: dir}, name
+	if _, err := os.Lstat(source); err != nil {
+		return fmt.Errorf("read %s: %w", local, errors.Unwrap(err))
+	}
+	return nil
+}
+
+func (t *fileTransfer) planDownload(env *cli.Env, local string) error {
+	t.volume.Access = jobpb.FilesWork_ACCESS_READ
+	t.copy.Source, t.copy.Name = strings.TrimSuffix(t.volume.Path, "/."), path.Base("./"+t.volume.Path)
+	if t.copy.Name == "." {
+		t.copy.Source += "/"
+	}
+	// The tree begins at the last directory that exists, so that links on the way there are followed.
+	dir, target := filepath.Clean(env.Path(local)), "."
+	for {
+		if info, err := os.Stat(dir); (err == nil && info.IsDir()) || dir == filepath.Dir(dir) {
+			break
+		}
+		dir, target = filepath.Dir(dir), path.Join(filepath.Base(dir), target)
+	}
+	if strings.HasSuffix(local, "/") {
+		target += "/"
+	}
+	t.copy.To, t.copy.Target = filetree.Dir{Path: dir}, target
+	return nil
+}
+
+// run copies the files, and continues after a break. A tar stream cannot be repeated.
+func (t *fileTransfer) run(ctx context.Context, env *cli.Env, cc cli.Conn) error {
+	meter := output.NewMeter(env.Stderr, env.Terminal.Is(env.Stderr), env.Now)
+	t.volume.Notes = output.Escaping(meter.Notes())
+	t.copy.Progress = meter
+	var stats filetree.Stats
+	hasBegun := false
+	retry := func(err error) bool {
+		continues := hasBegun && !t.isStream && files.Interrupted(err)
+		if continues {
+			fmt.Fprintf(t.volume.Notes, "Trying again: %v\n", err)
+		}
+		return continues
+	}
+	policy := resume.Policy{MinPause: time.Second, MaxPause: 5 * time.Second, Limit: transferPatience, Retry: retry}
+	err := policy.Run(ctx, func(ctx context.Context, progress func()) error {
+		before := meter.Total()
+		err := t.use(ctx, env, cc, t.volume, func(tree filetree.Tree) (err error) {
+			hasBegun = true
+			stats, err = t.transfer(env, tree)
+			return err
+		})
+		if meter.Total()-before > 8*filetree.MaxMessage { // Less may only have filled the buffers on the way.
+			progress()
+		}
+		return err
+	})
+	meter.Clear()
+	if err != nil {
+		return err
+	}
+	return t.show(env, stats)
+}
+
+func (t *fileTransfer) transfer(env *cli.Env, volume filetree.Tree) (filetree.Stats, error) {
+	c := t.copy
+	switch {
+	case t.isStream && t.uploads:
+		if t.replaces { // An earlier attempt may have left other files.
+			if err := filetree.Remove(volume, []string{"."}); err != nil {
+				return filetree.Stats{}, err
+			}
+		}
+		return filetree.UnpackAs(volume, t.volume.Path, c.Owner, io.TeeReader(env.Stdin, c.Progress))
+	case t.isStream:
+		return filetree.Pack(volume, c.Source, io.MultiWriter(env.Stdout, c.Progress))
+	case t.uploads:
+		c.To = volume
+	default:
+		c.From = volume
+	}
+	return c.Run()
+}
+
+func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
+	if t.conn.JSON {
+		return output.Value(env.Stdout, stats)
+	}
+	if stats.Special > 0 {
+		fmt.Fprintf(env.Stderr, "Warning: left out %s, such as sockets, pipes and devices.\n",
+			amount.Count(stats.Special, "special file"))
+	}
+	w := env.Stdout
+	if t.isStream && !t.uploads {
+		w = env.Stderr
+	}
+	summary := fmt.Sprintf("Copied %s (%s)", amount.Count(stats.Files, "file"), amount.Bytes(uint64(stats.Bytes)))
+	if stats.Unchanged > 0 {
+		summary += fmt.Sprintf("; the target had %d more already", stats.Unchanged)
+	}
+	_, err := fmt.Fprintln(w, summary+".")
+	return err
+}
