@@ -57,6 +57,7 @@ const (
 	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
 	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces
 	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line
+	EnvKeptFiles     = ownPrefix + "KEPT_FILES"     // in each line a path, a tab, and where its changes last
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
 	EnvSockets       = ownPrefix + "SOCKETS"        // directory with the sockets of this machine's servers
 	EnvServersFile   = ownPrefix + "SERVERS_FILE"   // a file with more servers, which may change
@@ -98,6 +99,7 @@ type Config struct {
 	warnings []string // about invalid options
 
 	grantedFiles []string
+	keptFiles    map[string]string
 	writeFile    files.WriteFunc
 	startProcess child.StartFunc
 }
@@ -190,6 +192,7 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 	c.readNetwork(environ)
 	c.readInitOptions(environ)
 	c.grantedFiles = grantedPaths(child.Getenv(environ, EnvGrantedFiles))
+	c.keptFiles = keptPaths(child.Getenv(environ, EnvKeptFiles))
 	c.bytes(environ, EnvLogBytes, &c.LogBytes)
 	c.bytes(environ, EnvRotateBytes, &c.RotateBytes)
 	switch text := child.Getenv(environ, EnvRestart); text {

@@ -3,6 +3,7 @@ package entrypoint
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -19,10 +20,24 @@ func grantedPaths(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }
 
+// keptPaths returns the pairs in a value of EnvKeptFiles.
+func keptPaths(text string) map[string]string {
+	kept := map[string]string{}
+	for line := range strings.SplitSeq(text, "\n") {
+		if path, lasting, isPair := strings.Cut(line, "\t"); isPair {
+			kept[path] = lasting
+		}
+	}
+	return kept
+}
+
 // newFileSet returns the set for the configuration files.
 func (c Config) newFileSet() *files.Set {
 	set := files.NewSet(c.writeFile)
 	set.ExpectGrants(c.grantedFiles, c.Started.Add(grantWait))
+	for path, lasting := range c.keptFiles {
+		set.Keep(path, lasting)
+	}
 	return set
 }
 
@@ -36,6 +51,11 @@ func grantFiles() error {
 	err := os.Chown(hosts.Path, uid, -1)
 	for _, path := range grantedPaths(os.Getenv(EnvGrantedFiles)) {
 		err = errors.Join(err, files.Grant(path, uid))
+	}
+	for path, lasting := range keptPaths(os.Getenv(EnvKeptFiles)) {
+		if lasting != path {
+			err = errors.Join(err, files.GrantDir(filepath.Dir(lasting), uid))
+		}
 	}
 	return err
 }

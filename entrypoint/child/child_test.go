@@ -60,7 +60,7 @@ func TestOnlyTheNewestFileUpdateWaits(t *testing.T) {
 	w := newFileWriter(files.NewSet(func(file *os.File, data []byte) (int, error) {
 		<-release
 		return file.Write(data)
-	}))
+	}), nil)
 	defer w.close(testTimeout)
 	if w.update(&fileUpdate{settings: &settings{}, rewrite: true}) {
 		t.Error("there is something to write without files")
@@ -86,7 +86,7 @@ func TestOnlyTheNewestFileUpdateWaits(t *testing.T) {
 }
 
 func TestPanicWhileWritingFilesIsAFailure(t *testing.T) {
-	w := newFileWriter(files.NewSet(func(*os.File, []byte) (int, error) { panic("defect") }))
+	w := newFileWriter(files.NewSet(func(*os.File, []byte) (int, error) { panic("defect") }), nil)
 	w.update(&fileUpdate{settings: &settings{files: []*entrypointpb.ConfigFile{{Path: filepath.Join(t.TempDir(), "f"), Content: "x"}}}})
 	if got := <-w.done; !got.missing() || !w.finished() {
 		t.Errorf("written: %+v", got)

@@ -9,7 +9,11 @@ import (
 	"waypoint/internal/task"
 )
 
-const fileCloseWait = 200 * time.Millisecond // how long a write in progress may delay the exit
+const (
+	fileCloseWait    = 200 * time.Millisecond // how long a write in progress may delay the exit
+	fileSaveWait     = 3 * time.Second        // how long saving the app's changes to kept files may delay it
+	fileSaveInterval = 250 * time.Millisecond // the time between two checks for such changes
+)
 
 // fileUpdate asks for the files of some settings.
 type fileUpdate struct {
@@ -32,6 +36,8 @@ type fileWriter struct {
 	set     *files.Set // belongs to the goroutine
 	updates chan *fileUpdate
 	done    chan *fileUpdate // what was written
+	ended   chan struct{}    // closed when the goroutine has ended
+	log     func(string)
 
 	writing *fileUpdate // the update that the goroutine is writing, or nil
 	next    *fileUpdate // the update that will be written next, or nil
@@ -40,8 +46,8 @@ type fileWriter struct {
 
 // newFileWriter returns a writer. Its goroutine starts with the first update,
 // which an app without files never causes.
-func newFileWriter(set *files.Set) *fileWriter {
-	return &fileWriter{set: set, done: make(chan *fileUpdate, 1)}
+func newFileWriter(set *files.Set, log func(string)) *fileWriter {
+	return &fileWriter{set: set, done: make(chan *fileUpdate, 1), ended: make(chan struct{}), log: log}
 }
 
 // update requests an update. It returns false if there is nothing to write and
@@ -98,30 +104,56 @@ func (w *fileWriter) close(limit time.Duration) {
 		return
 	}
 	close(w.updates)
-	if w.writing == nil {
-		return
+	if w.set.KeepsFiles() {
+		limit = fileSaveWait
 	}
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case <-w.done:
+	case <-w.ended:
 	case <-timer.C:
 	}
 }
 
 func (w *fileWriter) run() {
-	for u := range w.updates {
-		err := task.Protect(func() error {
-			u.failures = w.set.Update(u.settings.files, u.rewrite)
-			return nil
-		})
-		if err != nil {
-			u.failures = append(u.failures, files.Failure{
-				Path:    "all",
-				Err:     fmt.Errorf("write files: %w", err),
-				Missing: true,
-			})
-		}
-		w.done <- u
+	defer close(w.ended)
+	var ticks <-chan time.Time
+	if w.set.KeepsFiles() {
+		ticks = time.Tick(fileSaveInterval)
 	}
+	hasFailed := false
+	save := func(isRunning bool) {
+		err := task.Protect(func() error { return w.set.Save(isRunning) })
+		if err != nil && !hasFailed {
+			w.log("configuration file: " + err.Error())
+		}
+		hasFailed = err != nil
+	}
+	for {
+		select {
+		case <-ticks:
+			save(true)
+		case u, isOpen := <-w.updates:
+			if !isOpen {
+				save(false)
+				return
+			}
+			w.write(u)
+		}
+	}
+}
+
+func (w *fileWriter) write(u *fileUpdate) {
+	err := task.Protect(func() error {
+		u.failures = w.set.Update(u.settings.files, u.rewrite)
+		return nil
+	})
+	if err != nil {
+		u.failures = append(u.failures, files.Failure{
+			Path:    "all",
+			Err:     fmt.Errorf("write files: %w", err),
+			Missing: true,
+		})
+	}
+	w.done <- u
 }

@@ -113,7 +113,7 @@ func newSupervisor(cfg Config) *supervisor {
 	s := &supervisor{
 		cfg:      cfg,
 		configs:  newConfigTracker(cfg.Env),
-		files:    newFileWriter(cfg.Files),
+		files:    newFileWriter(cfg.Files, cfg.Log),
 		logged:   make(map[string]string),
 		timer:    stoppedTimer(),
 		debounce: debounce{timer: stoppedTimer()},

@@ -31,6 +31,8 @@ type Set struct {
 	written  map[string]*entrypointpb.ConfigFile // by path
 	dirs     []string                            // created, outer before inner
 
+	kept map[string]*keptFile // by path
+
 	granted       []string // see ExpectGrants
 	grantDeadline time.Time
 }
@@ -47,7 +49,12 @@ type Failure struct {
 
 // NewSet returns an empty set.
 func NewSet(write WriteFunc) *Set {
-	return &Set{write: write, accounts: systemAccounts(), written: make(map[string]*entrypointpb.ConfigFile)}
+	return &Set{
+		write:    write,
+		accounts: systemAccounts(),
+		written:  make(map[string]*entrypointpb.ConfigFile),
+		kept:     make(map[string]*keptFile),
+	}
 }
 
 // Update makes the files on disk those that are wanted: it removes the others of
@@ -65,11 +72,11 @@ func (s *Set) Update(want []*entrypointpb.ConfigFile, rewrite bool) []Failure {
 		if !rewrite && Equal(s.written[path], file) {
 			continue
 		}
-		if err := s.put(path, file); err != nil {
+		if err := s.putUnlessChanged(path, file); err != nil {
 			failures = append(failures, Failure{
 				Path:    path,
 				Err:     fmt.Errorf("write %s: %w", path, err),
-				Missing: !hasContent(path, file.GetContent()),
+				Missing: !errors.Is(err, errChanged) && !hasContent(resolveLink(path), file.GetContent()),
 			})
 		}
 	}
@@ -79,10 +86,10 @@ func (s *Set) Update(want []*entrypointpb.ConfigFile, rewrite bool) []Failure {
 // remove removes the files whose paths are not among keep.
 func (s *Set) remove(keep map[string]bool) (failures []Failure) {
 	for path := range s.written {
-		if keep[path] {
+		if keep[path] || s.kept[path] != nil {
 			continue
 		}
-		if err := remove(path, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := remove(resolveLink(path), 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failures = append(failures, Failure{Path: path, Err: fmt.Errorf("remove %s: %w", path, err)})
 			continue
 		}
@@ -104,6 +111,16 @@ func (s *Set) put(path string, file *entrypointpb.ConfigFile) error {
 	return nil
 }
 
+// resolveLink returns the path at which a file is written. That is its own path, unless the platform has put a link to
+// linkedDir there, as it does in a read-only root file system.
+func resolveLink(path string) string {
+	const linkedDir = "/.waypoint-files"
+	if target, _ := os.Readlink(path); target == linkedDir+path {
+		return target
+	}
+	return path
+}
+
 func modeOf(file *entrypointpb.ConfigFile) fs.FileMode {
 	if file.GetMode() == 0 {
 		return defaultMode
@@ -113,7 +130,7 @@ func modeOf(file *entrypointpb.ConfigFile) fs.FileMode {
 
 // replace writes one file, if need be without its owner.
 func (s *Set) replace(path string, file *entrypointpb.ConfigFile) error {
-	dir, err := s.createDir(filepath.Dir(path))
+	dir, err := s.createDir(filepath.Dir(resolveLink(path)))
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,19 @@ func Grant(path string, uid int) error {
 	return file.Chown(uid, -1)
 }
 
+// GrantDir is like Grant, for a directory.
+func GrantDir(path string, uid int) error {
+	if uid == 0 || !isPrivate(path) {
+		return nil
+	}
+	dir, err := NewSet(nil).createDir(path)
+	if err != nil {
+		return err
+	}
+	defer dir.close()
+	return unix.Fchownat(dir.fd, ".", uid, -1, 0)
+}
+
 // isPrivate reports whether only root can put anything into a directory or, if it is missing, into its nearest parent.
 func isPrivate(path string) bool {
 	dir, err := openDir(path)
