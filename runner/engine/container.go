@@ -57,7 +57,7 @@ func IsRunning(c container.Summary) bool {
 	return c.State == container.StateRunning || c.State == container.StateRestarting || c.State == container.StatePaused
 }
 
-// MountsOf returns the mounts of a container, except for those that lead to the servers.
+// MountsOf returns the mounts of a container, except for those of the entrypoint.
 func MountsOf(c container.Summary) []mount.Mount {
 	var all []mount.Mount
 	for _, point := range c.Mounts {
@@ -67,7 +67,7 @@ func MountsOf(c container.Summary) []mount.Mount {
 		}
 		all = append(all, m)
 	}
-	return withoutServerMounts(all)
+	return withoutEntrypointMounts(all)
 }
 
 // CreateContainer creates a container. It first creates the container's missing volumes, because Podman would create

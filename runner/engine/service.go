@@ -48,11 +48,11 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// Mounts returns the mounts that each task of the service has, except for those that lead to the servers. Subpaths
+// Mounts returns the mounts that each task of the service has, except for those of the entrypoint. Subpaths
 // are as they were planned.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return plannedMounts(withoutServerMounts(c.Mounts))
+		return plannedMounts(withoutEntrypointMounts(c.Mounts))
 	}
 	return nil
 }

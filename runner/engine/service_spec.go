@@ -52,7 +52,7 @@ func WithDriverOptions(m mount.Mount, options map[string]string) mount.Mount {
 // RequireVolume returns a mount with which a task fails if its volume is missing. Otherwise the swarm would create an
 // empty volume, also when it restarts the task by itself. The mount of a volume with copies is such a mount already.
 func RequireVolume(m mount.Mount) mount.Mount {
-	if id, _ := CopiesOf(m); m.Type != mount.TypeVolume || id != "" || leadsToServers(m) {
+	if id, _ := CopiesOf(m); m.Type != mount.TypeVolume || id != "" || isForEntrypoint(m) {
 		return m
 	}
 	return WithDriverOptions(m, map[string]string{VolumeMissing: ""})

@@ -23,16 +23,22 @@ const (
 // SocketsMount returns the mount of the volume with the servers' sockets.
 func SocketsMount() mount.Mount { return ReadOnly(VolumeAt(socketsVolume, socketsTarget, nil)) }
 
-// leadsToServers reports whether a mount has the list of servers, their sockets, or those of a relay.
-func leadsToServers(m mount.Mount) bool {
+// FilesMount returns the mount for the configuration files of a container with a read-only root file system. It is an
+// anonymous volume, because scripts in a tmpfs cannot be executed.
+func FilesMount() mount.Mount { return mount.Mount{Type: mount.TypeVolume, Target: "/.waypoint-files"} }
+
+// isForEntrypoint reports whether a mount has the list of servers, their sockets, those of a relay, or configuration
+// files.
+func isForEntrypoint(m mount.Mount) bool {
 	isSockets := m.Source == socketsVolume && m.Target == socketsTarget
 	isList := m.Source == serversVolume && m.Target == serversTarget
-	return isSockets || isList || isRelayMount(m)
+	isFiles := m.Target == FilesMount().Target && (m.Source == "" || IsAnonymous(m.Source))
+	return isSockets || isList || isRelayMount(m) || isFiles
 }
 
-// withoutServerMounts returns the mounts that can have data of the app.
-func withoutServerMounts(mounts []mount.Mount) []mount.Mount {
-	return slices.DeleteFunc(slices.Clone(mounts), leadsToServers)
+// withoutEntrypointMounts returns the mounts that can have data of the app.
+func withoutEntrypointMounts(mounts []mount.Mount) []mount.Mount {
+	return slices.DeleteFunc(slices.Clone(mounts), isForEntrypoint)
 }
 
 // ProvideSockets makes the volume of SocketsMount show this machine's sockets, and reports whether it does. It can

@@ -43,6 +43,9 @@ type Body struct {
 	Binds []string `hcl:"binds,optional"`
 	// ScratchPath lists directories for temporary files, which are kept in memory. There are none by default.
 	ScratchPath []string `hcl:"scratch_path,optional"`
+	// KeepFiles makes [the app's changes to configuration files](../guides/configuration.md#files-that-the-app-changes)
+	// last. It maps the path of each file to a path in a volume. By default, such changes are lost at the next start.
+	KeepFiles map[string]string `hcl:"keep_files,optional" json:",omitempty"`
 	// Networks lists Docker networks that the instances join in addition to the project's network. In a swarm, they
 	// must have the driver `overlay`. There are none by default.
 	Networks []string `hcl:"networks,optional"`
@@ -149,7 +152,7 @@ func (b *Body) check(app plugin.App) error {
 		return errs.New(errs.Invalid,
 			`use "docker": no_port is for apps without a port: remove it, or the port %d`, b.ServicePort)
 	}
-	if err := cmp.Or(b.tuning().check(), b.checkAccess(app.Name)); err != nil {
+	if err := cmp.Or(b.tuning().check(), b.checkAccess(app.Name), b.checkKeptFiles()); err != nil {
 		return err
 	}
 	if b.MemoryReservation != "" && b.reservedMemory() == 0 {

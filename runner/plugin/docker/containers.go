@@ -92,6 +92,9 @@ func deployContainers(
 	if err != nil {
 		return nil, err
 	}
+	if err := t.linkFiles(ctx, e, image, storageRequest(req, body).LinkedFiles()); err != nil {
+		return nil, err
+	}
 	t.host.LogConfig = engine.LogLimits(settings)
 	engine.LimitPreview(req.App, settings, &t.host.Resources, req.Output)
 	if hasEntrypoint {
@@ -124,6 +127,16 @@ func deployContainers(
 	}
 	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
 	return deployed, err
+}
+
+// linkFiles gives the containers an image with links for these configuration files, and the volume that they lead to.
+func (t *template) linkFiles(ctx context.Context, e *engine.Engine, image *engine.Image, files []string) (err error) {
+	if len(files) == 0 {
+		return nil
+	}
+	t.host.Mounts = append(t.host.Mounts, engine.FilesMount())
+	t.config.Image, err = storage.AddLinks(ctx, e, image, files)
+	return err
 }
 
 // checkImage checks the labels and the volumes that containers get from their image.

@@ -1,10 +1,13 @@
 package docker
 
 import (
+	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -12,11 +15,16 @@ import (
 const (
 	envOwnNames     = "WAYPOINT_ENTRYPOINT_OWN_NAMES"
 	envGrantedFiles = "WAYPOINT_ENTRYPOINT_GRANTED_FILES"
+	envKeptFiles    = "WAYPOINT_ENTRYPOINT_KEPT_FILES"
 )
 
 // addOwnFiles tells the entrypoint what it must write where only root can: the app's own names in /etc/hosts, and the
 // configuration files. The label has the engine's runner give those files to the container's user.
 func (l *launch) addOwnFiles(req *plugin.DeployRequest, body *Body, variables map[string]string) {
+	for _, file := range slices.Sorted(maps.Keys(body.KeepFiles)) {
+		variables[envKeptFiles] += file + "\t" + body.KeepFiles[file] + "\n"
+		l.labels[engine.LabelNames] = engine.OnlyOwnNames
+	}
 	if body.ReadOnly {
 		return
 	}
@@ -33,6 +41,26 @@ func (l *launch) addOwnFiles(req *plugin.DeployRequest, body *Body, variables ma
 	if variables[envOwnNames] != "" || variables[envGrantedFiles] != "" {
 		l.labels[engine.LabelNames] = engine.OnlyOwnNames
 	}
+}
+
+// checkKeptFiles refuses entries of keep_files that would keep nothing.
+func (b *Body) checkKeptFiles() error {
+	for _, file := range slices.Sorted(maps.Keys(b.KeepFiles)) {
+		lasting := b.KeepFiles[file]
+		if !path.IsAbs(file) || strings.ContainsAny(file+lasting, "\t\n") {
+			return errs.New(errs.Invalid,
+				`use "docker": keep_files: %q = %q needs absolute paths without tabs and line breaks`, file, lasting)
+		}
+		contains := func(mount string) bool {
+			_, target, _ := strings.Cut(strings.TrimSuffix(mount, ":rw"), ":") // With ":ro", it contains nothing.
+			return strings.HasPrefix(path.Clean(lasting), path.Clean(target)+"/")
+		}
+		if !slices.ContainsFunc(slices.Concat(b.Volumes, b.ExternalVolumes, b.Binds), contains) {
+			return errs.New(errs.Invalid,
+				`use "docker": keep_files: %q is in no writable volume: mount one at its directory`, lasting)
+		}
+	}
+	return nil
 }
 
 // ownNames returns the names of the app that must lead to each instance itself, so that no other version answers its

@@ -35,6 +35,9 @@ func newServiceSpec(
 	}
 	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
 	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
+	if len(storageRequest(req, body).LinkedFiles()) > 0 {
+		task.Mounts = append(task.Mounts, engine.FilesMount())
+	}
 	labels := maps.Clone(l.labels)
 	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
 	restartDelay := engine.RestartDelay

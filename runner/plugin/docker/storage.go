@@ -20,6 +20,7 @@ func (b *Body) spec() storage.Spec {
 		Binds:            b.Binds,
 		ScratchPath:      b.ScratchPath,
 		Placement:        b.Placement,
+		ReadOnly:         b.ReadOnly,
 		User:             b.User,
 		CreateBinds:      b.tuning().CreateBinds,
 		KeepImageVolumes: b.KeepImageVolumes,

@@ -94,7 +94,7 @@ func Written(mounts []mount.Mount) []string {
 	var all []string
 	for _, m := range mounts {
 		switch {
-		case m.ReadOnly:
+		case m.ReadOnly || m.Target == engine.FilesMount().Target:
 		case m.Type == mount.TypeVolume:
 			all = append(all, "volume "+m.Source)
 		case m.Type == mount.TypeBind && isDirectory(m.Source):

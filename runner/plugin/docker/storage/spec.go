@@ -19,6 +19,7 @@ type Spec struct {
 	Placement                                    []string
 	User                                         string
 	CreateBinds, KeepImageVolumes, Standalone    bool
+	ReadOnly                                     bool
 
 	plan  Plan
 	baked []string // the entries of Binds whose files are added to the image
