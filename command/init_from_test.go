@@ -42,3 +42,23 @@ func TestATemplateDoesNotNameItsProject(t *testing.T) {
 		t.Errorf("init says %s, want %s", stdout, want)
 	}
 }
+
+func TestAdviceForDatabasesKeepsTheTemplate(t *testing.T) {
+	w := newInitEnv(t)
+	dir := filepath.Dir(w.WriteFile("compose.yaml", `services:
+  web: {image: x, environment: [SERVICE_URL_WEB_80, "KEY=${SERVICE_PASSWORD_KEY:-public}"]}
+  db: {image: "postgres:17", environment: [POSTGRES_PASSWORD=$SERVICE_PASSWORD_DB]}`))
+	stdout, _ := w.Succeeds("init", "-from=.", "-name=chosen")
+	_, advice, _ := strings.Cut(stdout, `remove waypoint.hcl and run "waypoint `)
+	advice, _, _ = strings.Cut(advice, `"`)
+	path := filepath.Join(dir, "waypoint.hcl")
+	must.NoError(t, os.Remove(path))
+	w.Succeeds(strings.Fields(advice)...)
+	text, err := os.ReadFile(path)
+	must.NoError(t, err)
+	for part, want := range map[string]bool{`database "db"`: true, `"chosen"`: true, "public": false} {
+		if strings.Contains(string(text), part) != want {
+			t.Errorf("%q is wrong about %s:\n%s", advice, part, text)
+		}
+	}
+}

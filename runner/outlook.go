@@ -26,11 +26,6 @@ func outlookOf(
 	if project.Translation != nil {
 		databaseApps = project.Translation.DatabaseApps
 	}
-	// A file that "waypoint init" is just writing will hide the Compose files.
-	toDatabases := `run "waypoint init -databases" on the Compose file, and use the waypoint.hcl that it writes.`
-	if filepath.Base(project.Path) == projectfile.FileName {
-		toDatabases = `remove waypoint.hcl and run "waypoint init -databases".`
-	}
 	backedUp := map[string]bool{}
 	for _, app := range project.Apps {
 		for _, backup := range app.Backups {
@@ -56,7 +51,7 @@ func outlookOf(
 		appsSurvive(project, durability, demands),
 		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
 		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
-			toDatabases),
+			databasesAdvice(project)),
 	)
 	o.Backups = slices.Concat(
 		about(o.NoBackup, `no backup block. "waypoint backup setup" backs up all volumes, but no directory of a machine.`),
@@ -66,6 +61,19 @@ func outlookOf(
 		o.Backups = append(o.Backups, `What an image keeps in a VOLUME has no backup, unless you run "waypoint backup setup".`)
 	}
 	return o
+}
+
+// databasesAdvice says how to translate the same project again, with database blocks.
+func databasesAdvice(project *projectfile.Project) string {
+	command := "waypoint init -databases"
+	if project.Translation != nil && project.Translation.IsTemplate {
+		command += " -from=. -name=" + project.Name
+	}
+	// A file that "waypoint init" is just writing will hide the Compose files.
+	if filepath.Base(project.Path) == projectfile.FileName {
+		return fmt.Sprintf("remove waypoint.hcl and run %q.", command)
+	}
+	return fmt.Sprintf("run %q on the Compose file, and use the waypoint.hcl that it writes.", command)
 }
 
 // appsSurvive returns sentences that say what the apps survive.

@@ -92,6 +92,8 @@ func (p *Problem) Error() string { return fmt.Sprintf("%s:%d: %s", p.File, p.Lin
 // Translation is what the Compose files of a directory mean.
 type Translation struct {
 	Name string
+	// IsTemplate is that of the options. Another translation needs it too, or it would get other passwords.
+	IsTemplate bool
 	// Apps are the names of the apps, in the order in which they start.
 	Apps []string
 	// DatabaseApps are those of the apps that run the image of a database, other than a cache.
@@ -178,6 +180,7 @@ func (t *translator) translate() *Translation {
 	for _, file := range t.project.ComposeFiles {
 		result.Files = append(result.Files, t.relative(file))
 	}
+	result.IsTemplate = t.options.IsTemplate
 	t.checkProject()
 	var apps writer
 	t.writeDatabases(&apps)

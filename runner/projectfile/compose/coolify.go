@@ -23,14 +23,15 @@ var (
 	// coolifySecret matches the variables with generated values, with their kind and their length.
 	coolifySecret = regexp.MustCompile(`^SERVICE_(PASSWORD|PASSWORDWITHSYMBOLS|BASE64|REALBASE64|HEX|USER|` +
 		`LOWERCASEUSER|SUPABASEANON|SUPABASESERVICE)_(?:(32|64|128)_)?\w+$`)
-	// coolifyDefault matches a value that is a single variable with a default. What follows "?" is a default too.
-	coolifyDefault = regexp.MustCompile(`^\$\{(\w+):?([-?])([^$]*|\$\{?\w+\}?)\}$`)
 	// volumeName matches the sources of mounts that Coolify takes for the names of volumes.
 	volumeName = regexp.MustCompile(`^\w[\w./-]*$`)
 )
 
 // coolifyJWTKey is the variable with which the tokens for Supabase are signed.
 const coolifyJWTKey = "SERVICE_PASSWORD_JWT"
+
+// headerSource is the source of a route that only the template's header tells of.
+const headerSource = `the comment "# port"`
 
 // coolify reads a template of Coolify: a Compose file with further attributes and with variables that make values.
 type coolify struct {
@@ -66,15 +67,21 @@ func (r *reader) readCoolify(dir, text string, doc document, uses map[string]use
 	c.addRoutes(claims, headerPort)
 	c.addBuiltInRoutes()
 	c.defineAddresses(claims)
+	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(uses)) {
 		c.defineSecret(name)
+		if coolifySecret.MatchString(name) && c.vars.byName[name] == nil {
+			kept = append(kept, name)
+		}
 	}
+	c.dialect.warnOfDefaults(r.files[0].path, kept)
+	conflicting := conflictingDefaults(text)
 	for _, name := range c.names {
 		variable := "SERVICE_NAME_" + coolifyName(name)
 		if c.mayDefine(variable, uses) {
 			c.vars.byName[variable] = c.vars.derived(variable, name)
 		}
-		c.defineDefaults(c.services[name])
+		c.defineDefaults(name, conflicting)
 	}
 	r.dialect.fileMode = 0o755 // Coolify makes all files executable.
 	r.dialect.finish = c.finish
@@ -264,7 +271,7 @@ func (c *coolify) addRoutes(claims []coolifyClaim, headerPort uint32) {
 	}
 	// If only the header tells of a website, it is that of the first service.
 	if len(claims) == 0 && headerPort != 0 && len(c.names) > 0 {
-		c.dialect.routes[c.names[0]] = []*route{{port: headerPort, source: `the comment "# port"`}}
+		c.dialect.routes[c.names[0]] = []*route{{port: headerPort, source: headerSource}}
 	}
 }
 
@@ -328,36 +335,15 @@ func (c *coolify) defineSecret(name string) {
 	c.vars.byName[name] = c.vars.later(name, from)
 }
 
-// defineDefaults gives variables the defaults that a service's environment has for them. In Coolify, such a default
-// holds wherever the variable is used.
-func (c *coolify) defineDefaults(service document) {
-	for _, entry := range environmentOf(service) {
-		found := coolifyDefault.FindStringSubmatch(entry[1])
-		if found == nil {
-			continue
-		}
-		name, operator, value := found[1], found[2], found[3]
-		if c.vars.byName[name] != nil || !c.uses[name].withoutDefault {
-			continue
-		}
-		c.vars.used[name] = true
-		other := c.vars.byName[strings.Trim(value, "${}")]
-		switch {
-		case operator == "?" && value == "":
-		case !strings.HasPrefix(value, "$"):
-			c.vars.byName[name] = c.vars.derived(name, strings.ReplaceAll(value, mark, ""))
-		case other != nil:
-			c.vars.byName[name] = other
-		}
-	}
-}
-
 func (c *coolify) finish(project *types.Project) {
 	for name, config := range project.Services {
 		if config.Restart == "" && !c.mayEnd[name] {
 			config.Restart = types.RestartPolicyUnlessStopped
 		}
 		joinDefaultNetwork(&config)
+		if c.followsCatalog() {
+			c.preferPublished(config.Ports)
+		}
 		texts := slices.Concat([]string(config.Command), config.Entrypoint)
 		if config.HealthCheck != nil {
 			texts = append(texts, config.HealthCheck.Test...)
@@ -371,6 +357,16 @@ func (c *coolify) finish(project *types.Project) {
 		c.passVariables(&config, strings.Join(texts, "\n"))
 		project.Services[name] = config
 	}
+}
+
+// preferPublished removes the route for the header's port if a service publishes that port, as a game's server does.
+// Coolify makes no domain of the header.
+func (c *coolify) preferPublished(ports []types.ServicePortConfig) {
+	maps.DeleteFunc(c.dialect.routes, func(_ string, routes []*route) bool {
+		return routes[0].source == headerSource && slices.ContainsFunc(ports, func(port types.ServicePortConfig) bool {
+			return port.Target == routes[0].port || parsePort(port.Published) == routes[0].port
+		})
+	})
 }
 
 // passVariables adds the template's variables that a service's scripts read to its environment, and gives its claims

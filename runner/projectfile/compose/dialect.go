@@ -1,15 +1,11 @@
 package compose
 
 import (
-	"fmt"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
@@ -31,6 +27,21 @@ type dialect struct {
 
 // isNewTemplate reports whether the files are a template of a catalog, from which nothing has been deployed.
 func (in *input) isNewTemplate() bool { return in.options.IsTemplate && in.dialect.finish != nil }
+
+// followsCatalog reports whether values and ports are the catalog's even where release 0.3 has read others. The data of
+// a project that may have been deployed with those depends on them.
+func (in *input) followsCatalog() bool { return in.options.IsTemplate && !in.options.Legacy.Any() }
+
+// templateRemedy is the advice for a template that is read like a deployed Compose file.
+const templateRemedy = `if nothing is deployed yet, run "waypoint init -from=." to get the template's values`
+
+// warnOfDefaults warns, at a file, of the variables that keep their defaults although the template has values for them.
+func (d *dialect) warnOfDefaults(file string, names []string) {
+	if len(names) > 0 {
+		message := "the defaults in the Compose file count for " + strings.Join(names, ", ") + ": " + templateRemedy
+		d.warnings = append(d.warnings, Problem{Position: Position{File: file}, Message: message})
+	}
+}
 
 // document is a Compose file as plain data, in which aliases and merges are resolved.
 type document = map[string]any
@@ -131,57 +142,4 @@ func joinDefaultNetwork(config *types.ServiceConfig) {
 	if _, joins := config.Networks["default"]; !joins && len(config.Networks) > 0 {
 		config.Networks["default"] = nil
 	}
-}
-
-// filesBelow returns the sorted paths of the template's files that are at a path or below it.
-func (d *dialect) filesBelow(source string) (paths []string) {
-	for name := range d.files {
-		if name == source || strings.HasPrefix(name, source+string(filepath.Separator)) {
-			paths = append(paths, name)
-		}
-	}
-	slices.Sort(paths)
-	return paths
-}
-
-// addTemplateFiles gives instances the files of the template that a bind has. It reports whether the bind is still
-// needed, because it has no such files or is a directory that the service may write to.
-func (s *service) addTemplateFiles(st *storage, v types.ServiceVolumeConfig, where []string) (needsBind bool) {
-	paths := s.dialect.filesBelow(v.Source)
-	for _, name := range paths {
-		content := s.dialect.files[name]
-		target := path.Join(v.Target, filepath.ToSlash(strings.TrimPrefix(name, v.Source)))
-		if len(content) > maxDelivered {
-			s.refuse(fmt.Sprintf("the template's file %s has more than %d KiB: mount a copy of it instead",
-				target, maxDelivered>>10), where...)
-		}
-		st.files = slices.DeleteFunc(st.files, func(f file) bool { return f.path == target })
-		st.files = append(st.files,
-			file{at: s.at(where...), path: target, content: s.vars.heredoc(content), mode: s.dialect.fileMode})
-	}
-	if len(paths) > 0 && !v.ReadOnly {
-		s.warn("the template's files at "+v.Target+" are written at each start, so the app's changes to them are lost",
-			where...)
-	}
-	return len(paths) == 0 || (paths[0] != v.Source && !v.ReadOnly)
-}
-
-// unfitForHeredoc matches what needs an escape sequence that only quoted texts have, and the word that ends a heredoc.
-// HCL accepts any white space of Unicode around that word, and would read the rest of the text as code.
-var unfitForHeredoc = regexp.MustCompile(`[$%][$%]\{|[$%]\x00|EOT`)
-
-// heredoc is like expression, but keeps the lines of a text if it can, so that people can edit them.
-func (v *variables) heredoc(text string) string {
-	isOdd := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\n\t"+mark, r) }
-	if !strings.HasSuffix(text, "\n") || unfitForHeredoc.MatchString(text) || strings.ContainsFunc(text, isOdd) {
-		return v.expression(text)
-	}
-	literals, references := v.split(text)
-	preferURLs(literals, references)
-	escaper := strings.NewReplacer("${", "$${", "%{", "%%{")
-	var b strings.Builder
-	for i, r := range references {
-		b.WriteString(escaper.Replace(literals[i]) + "${" + v.expressionOf(r) + "}")
-	}
-	return "<<EOT\n" + b.String() + escaper.Replace(literals[len(references)]) + "EOT"
 }

@@ -56,8 +56,15 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 		return nil // The file has the name by chance.
 	}
 	r.needs[path] = true
+	source := strictLists(string(text))
+	if !r.options.Legacy.Any() {
+		source = strings.ReplaceAll(source, "\r\n", "\n") // Git for Windows adds these, and they break scripts.
+	}
+	if r.followsCatalog() {
+		source = strictStrings(source)
+	}
 	var manifest dokployManifest
-	if _, err := toml.Decode(strictTOML(string(text)), &manifest); err != nil {
+	if _, err := toml.Decode(source, &manifest); err != nil {
 		problem := fileProblem(path, err)
 		if r.options.IsTemplate {
 			return problem
@@ -70,6 +77,7 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 	}
 	d := &dokploy{reader: r, path: path, filesDir: filepath.Join(filepath.Dir(path), "..", "files")}
 	d.values = newDokployValues(r.vars, manifest.Variables, dokployEnvironment(manifest.Config.Env))
+	d.values.prefersHelpers = r.followsCatalog()
 	_, services := r.servicesOf(doc)
 	d.addRoutes(manifest.Config.Domains, services)
 	d.defineVariables(uses)
@@ -85,30 +93,16 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 	if d.values.err != nil {
 		return fileProblem(path, d.values.err)
 	}
+	for _, name := range d.values.placeholders {
+		d.warn("${" + name + "} has the fixed value from [variables], but Dokploy would generate one: " + templateRemedy)
+	}
 	declareAtTop(doc, "networks", dokployNetwork)
 	r.dialect.fileMode = 0o644
 	r.dialect.finish = d.finish
 	return nil
 }
 
-var (
-	dokploySection = regexp.MustCompile(`(?m)^\s*\[+(variables|config)\b`)
-	emptyList      = regexp.MustCompile(`(?m)^(mounts|domains|env) *= *\[\] *\r?$`)
-)
-
-// strictTOML removes "mounts = []" from a text that has "[[config.mounts]]" too. Only Dokploy's parser accepts both.
-func strictTOML(text string) string {
-	hasTables := map[string]bool{}
-	for _, name := range []string{"mounts", "domains", "env"} {
-		hasTables[name] = strings.Contains(text, "[[config."+name+"]]")
-	}
-	return emptyList.ReplaceAllStringFunc(text, func(line string) string {
-		if hasTables[emptyList.FindStringSubmatch(line)[1]] {
-			return ""
-		}
-		return line
-	})
-}
+var dokploySection = regexp.MustCompile(`(?m)^\s*\[+(variables|config)\b`)
 
 // dokployEnvironment returns the values of config.env by name, as they are read from the .env that Dokploy makes.
 func dokployEnvironment(env any) map[string]string {
@@ -197,10 +191,7 @@ func (d *dokploy) defineVariables(uses map[string]use) {
 		}
 		d.environment = append(d.environment, name)
 	}
-	if len(kept) > 0 {
-		d.warn("the defaults in the Compose file count for " + strings.Join(kept, ", ") +
-			`: if nothing is deployed yet, run "waypoint init -from=." to get the template's values`)
-	}
+	d.dialect.warnOfDefaults(d.path, kept)
 }
 
 func (d *dokploy) finish(project *types.Project) {

@@ -14,6 +14,10 @@ import (
 
 var dokployReference = regexp.MustCompile(`\$\{([^}]+)\}`)
 
+// dokployHelper matches the names of Dokploy's helpers.
+var dokployHelper = regexp.MustCompile(
+	`^(domain|base64|password|hash|uuid|timestamp(m?s)?|randomPort|jwt|username|email)$`)
+
 // dokployValues turns the texts of a template of Dokploy into marked texts. They can refer to the template's variables
 // and to helpers, such as ${password:32}, which become generated variables of the project file.
 type dokployValues struct {
@@ -28,6 +32,11 @@ type dokployValues struct {
 	mainHost string
 	// names is the set of the names that variables have got.
 	names map[string]bool
+	// prefersHelpers says that a helper replaces the fixed value of a variable with its name, as in Dokploy. Otherwise
+	// placeholders gets the names of such variables.
+	prefersHelpers bool
+	placeholders   []string
+
 	depth int
 	err   error
 }
@@ -105,6 +114,13 @@ func (v *dokployValues) entry(key dokployEntry) (string, bool) {
 	v.depth++
 	text := v.expandWith(raw, key.name, key.isEnvironment)
 	v.depth--
+	isPlaceholder := !key.isEnvironment && dokployHelper.MatchString(key.name) && !strings.Contains(text, mark) &&
+		raw != "${"+key.name+"}"
+	if isPlaceholder && v.prefersHelpers {
+		text, _ = v.helper(key.name, key.name)
+	} else if isPlaceholder {
+		v.placeholders = append(v.placeholders, key.name)
+	}
 	v.done[key] = &text
 	return text, true
 }

@@ -27,6 +27,8 @@ type storage struct {
 	files                             []file
 	// createBinds says that missing directories of binds are created.
 	createBinds bool
+	// kept has the expressions of the attribute keep_files.
+	kept map[string]string
 }
 
 // file is a file that the entrypoint writes in each instance.
@@ -36,6 +38,8 @@ type file struct {
 	content string // an expression
 	mode    uint32
 	owner   string
+	// isWritable says that the app may change the file, and expects the changes to last.
+	isWritable bool
 }
 
 func (st *storage) writeMounts(w *writer) {
@@ -44,6 +48,7 @@ func (st *storage) writeMounts(w *writer) {
 	w.set("external_volumes", list(st.external, quote))
 	w.set("binds", list(st.binds, quote))
 	w.set("scratch_path", list(st.scratch, quote))
+	w.set("keep_files", object(st.kept))
 }
 
 func (st *storage) writeFiles(w *writer) {
@@ -95,6 +100,7 @@ func (s *service) storage() *storage {
 		// The entrypoint runs as the app's user, and any user can write to a scratch directory.
 		st.scratch = append(st.scratch, secretsDir)
 	}
+	s.keepFiles(st)
 	needsVolume := s.isDatabase() && !s.isImage(caches)
 	if needsVolume && !slices.ContainsFunc(s.config.Volumes, keepsData) {
 		s.warn("its data lasts only if its image declares a VOLUME for it: add a volume", "image")

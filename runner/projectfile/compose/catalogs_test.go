@@ -1,0 +1,104 @@
+package compose_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
+	"waypoint/test/must"
+)
+
+// newAndLegacy returns what jobs make of a stored template: of a new one, and of one that release 0.3 has deployed.
+func newAndLegacy(t *testing.T, all files) (fresh, legacy *projectfile.Project) {
+	dir := folder(t, all)
+	options := projectfile.Options{IsTemplate: true, Provider: describer{}}
+	fresh = load(t, dir, options)
+	options.Legacy = compose.Legacy{All: true}
+	return fresh, load(t, dir, options)
+}
+
+func TestHelpersOfDokployReplaceFixedValues(t *testing.T) {
+	fresh, legacy := newAndLegacy(t, files{
+		"docker-compose.yml": "services:\n  web: {image: x, env_file: .env}",
+		"template.toml": `[variables]
+password = "changeme"
+hash = "${hash:40}"
+[config.env]
+A = "${password} ${password} ${hash}"`,
+	})
+	equal(t, "new", deployed(t, fresh, "web").StaticEnvironment["A"],
+		"<password: password of length 16> <password: password of length 16> <hash: hex of length 40>")
+	equal(t, "legacy", deployed(t, legacy, "web").StaticEnvironment["A"], "changeme changeme <hash: hex of length 40>")
+}
+
+func TestFirstDefaultOfCoolifyCounts(t *testing.T) {
+	fresh, legacy := newAndLegacy(t, files{"compose.yaml": `# slogan: Mail.
+services:
+  web:
+    image: x
+    environment:
+      URL: db/${NAME:-partial}
+      Z: ${NAME:-first}
+      A: ${NAME:-second}
+  db: {image: x, environment: ["A=${NAME:-third}"]}`})
+	equal(t, "web", deployed(t, fresh, "web").StaticEnvironment["URL"], "db/first")
+	equal(t, "db", deployed(t, fresh, "db").StaticEnvironment["A"], "first")
+	equal(t, "legacy", deployed(t, legacy, "db").StaticEnvironment["A"], "third")
+}
+
+func TestHeaderOfCoolifyLeavesPublishedPorts(t *testing.T) {
+	const header = "# slogan: Chess.\n# port: 5111\nservices:\n"
+	fresh, legacy := newAndLegacy(t, files{"compose.yaml": header + "  chess: {image: x, ports: ['5111:5111']}"})
+	equal(t, "new", entrances(fresh), "chess 5111/tcp:5111")
+	equal(t, "legacy", entrances(legacy), "chess url:5111")
+	fresh, _ = newAndLegacy(t, files{"compose.yaml": header + "  chess: {image: x}"})
+	equal(t, "not published", entrances(fresh), "chess url:5111")
+}
+
+func TestPublicPasswordOfCoolifyIsReported(t *testing.T) {
+	dir := folder(t, files{"compose.yaml": `services:
+  web: {image: x, environment: [SERVICE_URL_WEB_80, "A=${SERVICE_PASSWORD_A:-weak}"]}`})
+	if got := said(t, dir, projectfile.Options{Provider: describer{}}); !strings.Contains(got, "for SERVICE_PASSWORD_A") {
+		t.Errorf("the job says %q", got)
+	}
+}
+
+func TestWritableFilesOfTemplatesAreKept(t *testing.T) {
+	fresh, legacy := newAndLegacy(t, files{"compose.yaml": `services:
+  web:
+    image: x
+    volumes:
+      - {type: bind, source: ./a, target: /etc/rules, content: a}
+      - {type: bind, source: ./b, target: /data/app.ini, content: b}
+      - {type: bind, source: ./c, target: /etc/fixed, content: c, read_only: true}
+      - {type: bind, source: ./d, target: /start, content: "#!/bin/sh"}
+      - data:/data`})
+	equal(t, "files", deployed(t, fresh, "web").KeepFiles,
+		map[string]string{"/etc/rules": "/.waypoint-kept/etc/rules", "/data/app.ini": "/data/app.ini"})
+	equal(t, "volumes", deployed(t, fresh, "web").Volumes, []string{"data:/data", "web-kept-files:/.waypoint-kept"})
+	equal(t, "legacy files", len(deployed(t, legacy, "web").KeepFiles), 0)
+	equal(t, "legacy volumes", deployed(t, legacy, "web").Volumes, []string{"data:/data"})
+}
+
+func TestStringsAreReadAsByDokploy(t *testing.T) {
+	dir := folder(t, files{"docker-compose.yml": "services:\n  web: {image: x, volumes: ['../files/a:/a:ro']}"})
+	parts := []string{`\$`, `\e`, `\x41`, `\uz`, `\ `, `\\`, `\"`, `\r`, `\u0041`, "#", "\n", "\r\n"}
+	unescape := strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\r`, "\r", `\u0041`, "A")
+	rapid.Check(t, func(r *rapid.T) {
+		text := "x" + strings.Join(rapid.SliceOfN(rapid.SampledFrom(parts), 0, 8).Draw(r, "parts"), "")
+		quote := rapid.SampledFrom([]string{`"`, `"""`, "'", "'''"}).Draw(r, "quote")
+		want := strings.ReplaceAll(text, "\r\n", "\n")
+		if quote[0] == '"' {
+			want = unescape.Replace(want)
+		}
+		manifest := "[[config.mounts]] # the app's file\r\nfilePath = 'a'\ncontent = " + quote + text + quote
+		must.NoError(t, os.WriteFile(dir+"/template.toml", []byte(manifest), 0o600))
+		if got := load(t, dir, projectfile.Options{IsTemplate: true}).App("web").Files[0].Content; got != want {
+			r.Fatalf("got %q, want %q", got, want)
+		}
+	})
+}
