@@ -3,6 +3,7 @@ package ssh
 import (
 	"bytes"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -174,5 +175,32 @@ func TestDestinationsAreNoOptionsOrCommands(t *testing.T) {
 		if err := CheckDestination(bad); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%q gives %v", bad, err)
 		}
+	}
+}
+
+func TestStreamGivesExactlyTheScriptsOutput(t *testing.T) {
+	c := dial(t, fakeSSH(t, noisyLogin, "0", "exit 1"))
+	var got []byte
+	read := func(r io.Reader) (err error) {
+		got, err = io.ReadAll(r)
+		return err
+	}
+	for _, size := range []int{0, 1, 26, 511, 1 << 20} {
+		sent := make([]byte, size)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
+		if err := c.Stream(t.Context(), bytes.NewReader(sent), read, "cat"); err != nil || !bytes.Equal(got, sent) {
+			t.Errorf("got %d of %d bytes: %v", len(got), size, err)
+		}
+	}
+	none := strings.NewReader("")
+	if err := c.Stream(t.Context(), none, read, "echo half; echo broken >&2; exit 2"); err == nil || err.Error() != "broken" {
+		t.Errorf("a failed script gives %v", err)
+	}
+	if err := c.Stream(t.Context(), none, read, "echo half; kill -9 $$"); !errs.Is(err, errs.Unavailable) {
+		t.Errorf("output without its end gives %v", err)
+	}
+	refuse := func(io.Reader) error { return os.ErrInvalid }
+	if err := c.Stream(t.Context(), none, refuse, "yes"); !errors.Is(err, os.ErrInvalid) {
+		t.Errorf("a reader that gives up gives %v", err)
 	}
 }
