@@ -278,6 +278,7 @@ prepare-faults: setup-test setup-internet setup-faults build
 	@scripts/build-released 0.3 >/dev/null
 prepare-hosts: setup-hosts
 	@test/hosts/setup
+	@test/compose/setup
 prepare-kubernetes: setup-kubernetes build
 prepare-previews: setup-test
 	@test/previews/setup

@@ -242,7 +242,7 @@ func (opts *jobFlags) submit(
 	if err := opts.follow(ctx, env, view); err != nil {
 		return err
 	}
-	if opts.conn.JSON || spec.GetOperation() != jobpb.Operation_OPERATION_UP || spec.GetRehearsal() {
+	if opts.conn.JSON || spec.GetOperation() != jobpb.Operation_OPERATION_UP || spec.GetRehearsal() || spec.GetImport() != nil {
 		return nil
 	}
 	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})

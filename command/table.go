@@ -65,6 +65,7 @@ func startCommands() cli.Table {
 		{Name: "machine settings", New: machine.SettingsCommand},
 		{Name: "login", Heading: headingStart, New: loginCommand},
 		{Name: "init", Heading: headingStart, New: initCommand},
+		{Name: "import", Heading: headingStart, New: importCommand},
 		{Name: "help", Heading: headingStart, New: helpCommand},
 		group(headingStart, "context", "Manage saved cluster connections", "waypoint context list"),
 		{Name: "context list", New: contextListCommand},

@@ -1,0 +1,213 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/command/cli"
+	"waypoint/command/machine"
+	"waypoint/command/oldhost"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/machine/admin/ssh"
+	"waypoint/runner/projectfile"
+)
+
+// trialWorkspace is the offline fork in which users try an imported site.
+const trialWorkspace = "import-trial"
+
+func importCommand() *cli.Command {
+	f := cli.NewFlags()
+	var name string
+	var finish bool
+	f.String(&name, "name", "", complete.PredictAnything, "`name` of the new project and its directory; default: PROJECT")
+	f.Bool(&finish, "finish", "stop the old containers, copy what has changed, and start the site here")
+	approve := cli.ApprovalFlag(f)
+	sshOptions := machine.SSHFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Move a running Compose project here from another host",
+		Args:     "ssh://USER@HOST/PROJECT",
+		Help: `PROJECT is a name that "docker compose ls" shows on the old host, also with Coolify or Dokploy. The command
+writes the project to a new directory, and copies its images and data while the old site serves. Then it prints the
+URL of a trial, which reaches nothing outside. What you write there is discarded.
+
+With -finish it asks, stops the old containers, copies the difference, starts the site here, and lists the DNS
+records to change. If that fails, it starts the old containers again. It deletes nothing on the old host.
+
+You can repeat both commands. They need root or sudo on the old host, and an admin's token.`,
+		Examples: `waypoint import ssh://root@old.example.com/blog
+			waypoint import -finish ssh://root@old.example.com/blog`,
+		Flags:   f,
+		Signals: true,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			source, err := cli.OneArg(args, "ssh://USER@HOST/PROJECT")
+			if err != nil {
+				return err
+			}
+			destination, project, err := oldhost.ParseSource(source)
+			if err != nil {
+				return cli.Usagef("%v", err)
+			}
+			i, err := newImporter(env, conn, source, name, project)
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				shell, err := ssh.Dial(ctx, sshOptions.Config(env), destination)
+				if err != nil {
+					return fmt.Errorf("connect to %s: %w", destination, err)
+				}
+				defer shell.Close()
+				lock, err := oldhost.Lock(ctx, shell, project)
+				if err != nil {
+					return err
+				}
+				defer lock.Close()
+				i.cc, i.site = cc, oldhost.Site{Shell: shell, Project: project}
+				return i.run(ctx, finish, approve)
+			})
+		},
+	}
+}
+
+// importer runs the steps of one command "import".
+type importer struct {
+	env  *cli.Env
+	cc   cli.Conn
+	conn *cli.Connection
+	site oldhost.Site
+	dir  *oldhost.Directory
+	// prepare sets the following fields.
+	plan *oldhost.Plan
+	file *projectfile.Outline
+	work *jobpb.ImportWork
+	host string // of the runner that has pulled the images
+}
+
+// newImporter finds the project's directory, which is the working directory if that has an import from this source.
+func newImporter(env *cli.Env, conn *cli.Connection, source, name, oldName string) (*importer, error) {
+	if name != "" && name != projectName(name) {
+		return nil, cli.Usagef(`-name=%s: use lower-case letters, digits and "-"`, name)
+	}
+	dir, err := oldhost.OpenDirectory(env.Dir, source)
+	if err != nil || dir.Project == "" || (name != "" && name != dir.Project) {
+		name = cmp.Or(name, projectName(oldName))
+		if dir, err = oldhost.OpenDirectory(env.Path(name), source); err != nil {
+			return nil, err
+		}
+		dir.Project = name
+	}
+	own := *env
+	selectsFiles := func(entry string) bool { return strings.HasPrefix(entry, "COMPOSE_") }
+	own.Environ = slices.DeleteFunc(slices.Clone(env.Environ), selectsFiles)
+	return &importer{env: &own, conn: conn, dir: dir}, nil
+}
+
+func (i *importer) run(ctx context.Context, finish bool, approve *cli.Approval) error {
+	record, err := i.record(ctx)
+	switch {
+	case err != nil:
+		return err
+	case record.GetFinished() && record.GetSource() != i.dir.Source:
+		return errs.New(errs.AlreadyExists, "project %s was imported from %s: choose another -name", i.dir.Project, record.GetSource())
+	case record.GetFinished():
+		i.notef("Project %s has moved already, so nothing is copied.", i.dir.Project)
+		return i.conclude(ctx)
+	case finish && record == nil:
+		return errs.New(errs.NotFound, "project %s has no import to finish: run the command without -finish first, "+
+			"and with the same -name", i.dir.Project)
+	case finish:
+		err = i.finish(ctx, approve)
+	default:
+		err = i.try(ctx)
+	}
+	if len(i.dir.Stopped) > 0 {
+		i.notef(`The old containers may be stopped: repeat -finish. To go back instead, check that "waypoint status" `+
+			`shows no app and no job, and run "docker start %s" on the old host.`, strings.Join(i.dir.Stopped, " "))
+	}
+	return err
+}
+
+// record returns what the cluster knows of the import, or nil.
+func (i *importer) record(ctx context.Context) (*projectpb.Import, error) {
+	found, err := inspectWorkspace(ctx, i.cc, i.dir.Project, projectfile.DefaultWorkspace)
+	if errs.Is(err, errs.NotFound) {
+		return nil, nil
+	}
+	return found.GetContents().GetImport(), err
+}
+
+func (i *importer) notef(format string, args ...any) {
+	fmt.Fprintf(output.Escaping(i.env.Stderr), format+"\n", args...)
+}
+
+// jobs returns the flags and the environment for a job, whose output is only progress.
+func (i *importer) jobs() (*jobFlags, *cli.Env) {
+	env := *i.env
+	env.Stdout = env.Stderr
+	return &jobFlags{placeFlags: placeFlags{remote: true}, scope: &cli.Scope{Project: i.dir.Path}, conn: i.conn}, &env
+}
+
+func (i *importer) in(workspace string) *cli.Selection {
+	return &cli.Selection{Project: i.dir.Project, Workspace: workspace, File: i.file}
+}
+
+// try copies the site, and starts it in a new fork.
+func (i *importer) try(ctx context.Context) error {
+	if err := i.prepare(ctx); err != nil {
+		return err
+	}
+	opts, env := i.jobs()
+	if err := i.removeTrial(ctx, env); err != nil {
+		return err
+	}
+	// The second pass is short, so the files of a database are more likely to fit together.
+	if err := i.copyVolumes(ctx, true); err != nil {
+		return err
+	}
+	fork := &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_FORK,
+		Fork:      &jobpb.ForkWork{From: projectfile.DefaultWorkspace},
+		Import:    i.work,
+	}
+	if err := opts.submitForWorkspace(ctx, env, i.cc, i.in(trialWorkspace), fork); err != nil {
+		return err
+	}
+	if err := i.up(ctx, trialWorkspace); err != nil {
+		i.notef("The data is copied, but the trial has not started. Edit the files in %s, and repeat the command. "+
+			"If an app needs the outside, or rejects files that were copied while in use, -finish can still work.", i.dir.Path)
+		return err
+	}
+	return i.report(ctx, trialWorkspace)
+}
+
+func (i *importer) up(ctx context.Context, workspace string) error {
+	opts, env := i.jobs()
+	completeSpec := func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
+		spec.Import = i.work
+		spec.Target.Host = i.host
+		return nil
+	}
+	return opts.submitWithFile(ctx, env, i.cc, i.in(workspace), jobpb.Operation_OPERATION_UP, completeSpec)
+}
+
+func (i *importer) removeTrial(ctx context.Context, env *cli.Env) error {
+	found, err := inspectWorkspace(ctx, i.cc, i.dir.Project, trialWorkspace)
+	if errs.Is(err, errs.NotFound) {
+		return nil
+	}
+	if !found.GetContents().GetFork().IsImportTrial() {
+		return err
+	}
+	opts, _ := i.jobs()
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY}
+	return opts.submitForWorkspace(ctx, env, i.cc, i.in(trialWorkspace), spec)
+}

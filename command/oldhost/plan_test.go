@@ -1,0 +1,78 @@
+package oldhost
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"waypoint/errs"
+	"waypoint/internal/envfile"
+	"waypoint/test/must"
+)
+
+func TestVariablesKeepTheirValues(t *testing.T) {
+	random := rand.New(rand.NewPCG(6, 1))
+	pieces := []string{"$", "${A}", "$A", `\`, "n", "0", `"`, "'", "\n", "\r", "\t", " #", "=", "é", "`"}
+	for range 2000 {
+		value := ""
+		for range random.IntN(7) {
+			value += pieces[random.IntN(len(pieces))]
+		}
+		text := envFile([]string{"PATH=/bin", "V=" + value}, []string{"PATH=/bin"}, nil)
+		entries, err := envfile.Parse(text, func(string) (string, bool) { return "wrong", true })
+		if err != nil || len(entries) != 1 || entries[0].Value != value {
+			t.Fatalf("%q became %q, which means %v: %v", value, text, entries, err)
+		}
+	}
+}
+
+func TestRulesNameDomains(t *testing.T) {
+	for rule, want := range map[string]string{
+		"Host(`a.org`) && PathPrefix(`/`)":                        "a.org",
+		"Host(`a.org`,`b.org`)":                                   "a.org b.org",
+		"(Host(`a.org`) || Host(`b.org`)) && PathPrefix(`/v1.0`)": "a.org/v1.0 b.org/v1.0",
+		"Host(`a.org`) && !PathPrefix(`/api`)":                    "a.org",
+		"HostRegexp(`x.a.org`)":                                   "",
+	} {
+		if got := strings.Join(namesInRule(rule), " "); got != want {
+			t.Errorf("%s names %q, want %q", rule, got, want)
+		}
+	}
+}
+
+func TestDirectoriesShareVolumesOnlyIfTheyOverlap(t *testing.T) {
+	p := &planner{Plan: Plan{Volumes: map[string]string{}}}
+	for _, row := range [][2]string{
+		{"/a/data", "dir-data"}, {"/a/data", "dir-data"}, {"/a/data/x/data", "./data/x/data"}, {"/a/data2/data", "dir-data_2"},
+	} {
+		if got, err := p.addDirectory(origin{path: row[0], volume: "dir-data"}); got != row[1] {
+			t.Errorf("%s is mounted as %q, want %q: %v", row[0], got, row[1], err)
+		}
+	}
+}
+
+func TestEditsAreNeverOverwritten(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "blog")
+	path := filepath.Join(dir, "compose.yaml")
+	update := func(content, want string) error {
+		d, err := OpenDirectory(dir, "ssh://a/blog")
+		must.NoError(t, err)
+		err = d.Update(&Plan{Files: map[string]File{"compose.yaml": {Content: []byte(content)}}})
+		if got, _ := os.ReadFile(path); string(got) != want {
+			t.Errorf("the file has %q, want %q", got, want)
+		}
+		return err
+	}
+	must.NoError(t, update("one", "one"))
+	must.NoError(t, update("two", "two"))
+	must.NoError(t, os.WriteFile(path, []byte("edited"), 0o600))
+	must.NoError(t, update("two", "edited"))
+	if err := update("three", "edited"); !errs.Is(err, errs.Conflict) {
+		t.Errorf("changes on both sides give %v", err)
+	}
+	if _, err := OpenDirectory(dir, "ssh://b/blog"); !errs.Is(err, errs.AlreadyExists) {
+		t.Errorf("the directory of another source gives %v", err)
+	}
+}
