@@ -49,9 +49,6 @@ func (p *pipeline) run(ctx context.Context) error {
 	if loaded := p.config.Project; loaded.validFor(p.attempt) {
 		p.folder = loaded.folder
 		p.project = loaded.project
-		if p.folder.temp != nil {
-			CopyBoundFiles(p.project, p.config.Plugins, p.keepsDirectories())
-		}
 		return p.runProject(ctx)
 	}
 	fetch := fetchStage{p.operation}
@@ -81,6 +78,9 @@ func (p *pipeline) run(ctx context.Context) error {
 
 // runProject checks the evaluated project file, and runs the stages of the job's apps.
 func (p *pipeline) runProject(ctx context.Context) error {
+	if p.folder.temp != nil {
+		CopyBoundFiles(p.project, p.config.Plugins, p.keepsDirectories())
+	}
 	p.setSecrets(p.project.Secrets)
 	for _, warning := range p.project.Warnings {
 		p.printf("Warning: %s\n", hclfile.Mistakes{warning})
