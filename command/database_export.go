@@ -38,7 +38,7 @@ With -output, the file is created or replaced only when the dump is complete.
 
 ` + databaseHelp,
 		Examples: `waypoint database export -output=shop.dump
-			waypoint database export db | waypoint database import db -workspace=staging -replace`,
+			waypoint database export cache -workspace=staging >dump.rdb`,
 		Flags:    f,
 		Signals:  true,
 		Complete: f.FromCluster(databaseNames),

@@ -2,14 +2,12 @@ package dumps
 
 import (
 	"strings"
-	"testing"
 
 	"waypoint/database"
 )
 
-func TestImportReadsOnlyCompleteExports(t *testing.T) {
-	m := startMember(t)
-	m.sql("postgres", "postgres", "CREATE DATABASE app OWNER app")
+func readsOnlyCompleteExports(m *member) {
+	m.sql("postgres", "postgres", "DROP DATABASE old")
 	m.sql("app", "app", `CREATE SCHEMA shop; ALTER DATABASE app SET search_path = shop;
 		CREATE TABLE shop.orders (id serial, note text); INSERT INTO shop.orders (note) VALUES ('grüß'), ('hidden');
 		ALTER TABLE shop.orders ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
@@ -25,8 +23,8 @@ func TestImportReadsOnlyCompleteExports(t *testing.T) {
 	m.answers(`ALTER TABLE orders DISABLE ROW LEVEL SECURITY;
 		SELECT string_agg(note, ' ' ORDER BY id), nextval('orders_id_seq'), encode(lo_get(7000), 'escape') FROM orders`, "grüß hidden|3|large")
 
-	m.sql("postgres", "postgres", "CREATE DATABASE queue OWNER app")
-	if out := m.must("", database.Command(database.ActionDump)...); !strings.Contains(out, "not these: queue.") {
-		t.Errorf("the export does not name the database that it leaves out: %.200q", out)
+	m.sql("postgres", "postgres", "CREATE DATABASE old OWNER app")
+	if out := m.must("", database.Command(database.ActionDump)...); !strings.Contains(out, "not these: old.") {
+		m.Errorf("the export does not name the database that it leaves out: %.200q", out)
 	}
 }

@@ -16,6 +16,7 @@ func TestImport(t *testing.T) {
 	m.subtest("brings settings or names them", bringsSettings)
 	m.subtest("drops nothing without -replace", dropsNothingUnasked)
 	m.subtest("changes nothing after bad input", survivesBadInput)
+	m.subtest("reads only complete exports", readsOnlyCompleteExports)
 }
 
 // misleadingText returns lines and quotes that mean something outside of a value.
