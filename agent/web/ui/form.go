@@ -49,11 +49,6 @@ func forms() []form {
 
 // page returns the page that shows the form.
 func (f form) page() page {
-	// A form is never updated, so its WebSocket only stays open.
-	stayOpen := func(_ *Server, v *view, conn *socket, _ page) error {
-		<-conn.CloseRead(v.ctx).Done()
-		return nil
-	}
 	return page{path: f.path, template: f.template, load: f.load, stream: stayOpen}
 }
 

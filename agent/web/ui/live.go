@@ -84,6 +84,12 @@ func (c *socket) sendHeartbeats(ctx context.Context) error {
 	}
 }
 
+// stayOpen is the stream of a page that is never updated.
+func stayOpen(_ *Server, v *view, conn *socket, _ page) error {
+	<-conn.CloseRead(v.ctx).Done()
+	return nil
+}
+
 // sameOrigin reports whether the page that opens a WebSocket has the UI's own origin. Browsers also send the
 // cookie with WebSockets that the pages of other origins open.
 func sameOrigin(r *http.Request) bool {

@@ -49,6 +49,7 @@ func pages() []page {
 		{path: "/data", template: "data", load: loadData},
 		{path: "/data/{project}/database/{name}", template: "storage", load: loadDatabase, every: gossipEvery},
 		{path: "/data/{project}/volume/{name}", template: "storage", load: loadVolume, every: gossipEvery},
+		{path: "/data/{project}/volume/{name}/files", template: "files", load: loadFiles, stream: stayOpen},
 		{path: "/machines/{name}", template: "machine", load: loadMachine, every: gossipEvery},
 		{path: "/cluster", template: "cluster", load: loadCluster, every: gossipEvery},
 		{path: "/cluster/notifications", template: "notify", load: loadNotify},
@@ -78,7 +79,10 @@ func actions() map[string]action {
 }
 
 func downloads() map[string]download {
-	return map[string]download{"/p/{project}/{app}/logs/raw": downloadLogs}
+	return map[string]download{
+		"/p/{project}/{app}/logs/raw":            downloadLogs,
+		"/data/{project}/volume/{name}/download": downloadFile,
+	}
 }
 
 // view is a page as one user sees it.

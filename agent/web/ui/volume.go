@@ -46,6 +46,7 @@ func loadVolume(v *view) (any, error) {
 		Notes:    prepare.VolumeNotes(volume, v.now.UTC()),
 		Location: fmt.Sprintf("This volume is not backed up: "+prepare.BucketRemedy+".", v.PathValue("name")),
 	}
+	p.Actions = append(p.Actions, pageLink{"Files", p.Path("files")})
 	if volume.GetProblem() != "" {
 		p.Problems = append(p.Problems, warning(capital(volume.GetProblem())))
 	}

@@ -1,0 +1,165 @@
+package ui
+
+import (
+	"cmp"
+	"io/fs"
+	"mime"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/jobpb"
+	volumefiles "waypoint/client/files"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/filetree"
+)
+
+const (
+	// filesShown is how many entries of a directory one page has.
+	filesShown = 500
+	// downloadStallLimit ends a download that the browser has stopped reading.
+	downloadStallLimit = time.Minute
+)
+
+// filesPage lists a directory of a volume. Each listing is a job, so the page is not kept up to date.
+type filesPage struct {
+	Ref   *apppb.Ref
+	Dir   string // begins with a slash
+	Files []fileRow
+	Next  string // the path of the page with the following entries, if there are any
+}
+
+// fileRow is an entry of a directory.
+type fileRow struct {
+	filetree.Entry
+	Name, Bytes    string
+	Modified       *timestamppb.Timestamp
+	Open, Download string // the paths of its links, where they apply
+}
+
+// filePath returns the file or directory in the page's address.
+func (v *view) filePath() string { return path.Clean("/" + v.URL.Query().Get("path")) }
+
+// useFiles opens the file or directory in the page's address.
+func (v *view) useFiles(access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
+	ref := v.storageRef()
+	options := volumefiles.Options{
+		Project: ref.GetProject(), Workspace: ref.GetWorkspace(), Volume: ref.GetApp(),
+		Path: v.filePath(), Access: access,
+	}
+	return volumefiles.Use(v.ctx, v.changes(), options, use)
+}
+
+func loadFiles(v *view) (any, error) {
+	p := &filesPage{Ref: v.storageRef(), Dir: v.filePath()}
+	err := v.useFiles(jobpb.FilesWork_ACCESS_LIST, func(tree filetree.Tree) error {
+		return p.list(tree, v.URL.Query().Get("after"))
+	})
+	return p, err
+}
+
+// list adds the entries whose names come after the given one.
+func (p *filesPage) list(tree filetree.Tree, after string) error {
+	return filetree.List(tree, p.Dir, 1, func(entry filetree.Entry) error {
+		switch {
+		case entry.Path == "." && !entry.Mode.IsDir():
+			return errs.New(errs.Invalid, "%s is not a directory", p.Dir)
+		case entry.Path == "." || entry.Path <= after:
+		case len(p.Files) < filesShown:
+			p.Files = append(p.Files, p.row(entry))
+		case p.Next == "":
+			p.Next = withQuery(p.Link("files", p.Dir), "after", p.Files[filesShown-1].Path)
+		}
+		return nil
+	})
+}
+
+func (p *filesPage) row(entry filetree.Entry) fileRow {
+	row := fileRow{Entry: entry, Name: entry.Path, Modified: timestamppb.New(entry.ModTime)}
+	file := path.Join(p.Dir, entry.Path)
+	switch entry.Mode.Type() {
+	case fs.ModeDir:
+		row.Name += "/"
+		row.Open = p.Link("files", file)
+		row.Download = p.Link("download", file)
+	case 0:
+		row.Bytes = amount.Bytes(uint64(entry.Size))
+		row.Download = p.Link("download", file)
+	}
+	return row
+}
+
+// Link returns the path of the page "files" or "download" for a file of the volume.
+func (p *filesPage) Link(page, file string) string {
+	return withQuery(partPath("volume", p.Ref, page), "path", file)
+}
+
+// Parents returns the links to the directories above this one, from the top.
+func (p *filesPage) Parents() []pageLink {
+	var links []pageLink
+	dir := "/"
+	for name := range strings.SplitSeq(strings.TrimSuffix(p.Dir, "/"), "/") {
+		dir = path.Join(dir, name)
+		links = append(links, pageLink{cmp.Or(name, "Files"), p.Link("files", dir)})
+	}
+	return links[:len(links)-1]
+}
+
+// downloadFile sends a file of a volume, or a directory as a tar archive.
+func downloadFile(v *view, w http.ResponseWriter) error {
+	body := &attachment{w: w, name: path.Base(v.PathValue("name") + v.filePath())}
+	return body.finish(v.useFiles(jobpb.FilesWork_ACCESS_READ, func(tree filetree.Tree) error {
+		return body.copyFrom(tree, v.filePath())
+	}))
+}
+
+// attachment is the body of a download. Its headers are set with its first bytes, so that an earlier error can still
+// be shown as a page.
+type attachment struct {
+	w     http.ResponseWriter
+	name  string
+	begun bool
+}
+
+func (a *attachment) copyFrom(tree filetree.Tree, file string) error {
+	entry, err := filetree.Stat(tree, file)
+	if err != nil {
+		return err
+	}
+	if !entry.Mode.IsDir() {
+		return filetree.Read(tree, file, a)
+	}
+	a.name += ".tar"
+	_, err = filetree.Pack(tree, file, a)
+	return err
+}
+
+func (a *attachment) Write(data []byte) (int, error) {
+	if !a.begun {
+		a.begun = true
+		// Anybody may have uploaded the file, so the browser must never show it as a page of the UI.
+		a.w.Header().Set("Content-Type", "application/octet-stream")
+		disposition := mime.FormatMediaType("attachment", map[string]string{"filename": a.name})
+		a.w.Header().Set("Content-Disposition", disposition)
+	}
+	// The call fails only on a server without deadlines.
+	_ = http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(downloadStallLimit))
+	return a.w.Write(data)
+}
+
+// finish ends the download with the result of the copy. It returns only an error that can still be shown.
+func (a *attachment) finish(err error) error {
+	if err == nil {
+		_, err = a.Write(nil) // An empty file needs the headers too.
+	}
+	if err != nil && a.begun {
+		// Aborting the answer keeps the browser from taking a part of the file for the whole file.
+		panic(http.ErrAbortHandler)
+	}
+	return err
+}
