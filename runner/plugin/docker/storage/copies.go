@@ -77,7 +77,7 @@ func (l *locator) findAny(ctx context.Context, m mount.Mount) (usedVolume, error
 	wish := wishOf(l.req.Known, v.Name)
 	if used.isNew && wish.MovedFrom != "" {
 		return usedVolume{}, errs.New(errs.Conflict, "volume %s does not exist yet, and the app would start without the "+
-			"files of %s. To start empty, remove moved_from. Otherwise run this where the files are: %s",
+			`files of %s: run "%s" where these files are, or remove moved_from to start empty`,
 			v.Name, wish.MovedFrom, plugin.FillCommands(wish.MovedFrom, v.Name, l.req.App.Project, l.req.App.Workspace))
 	}
 	// What takes the place of a plain volume that the user has given up with -volumes-here is a plain volume too.

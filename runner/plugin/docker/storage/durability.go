@@ -37,8 +37,9 @@ func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
 			b = binds[0]
 		}
 		data := plugin.Data{Name: m.Source, Target: m.Target}
+		isCopied := slices.ContainsFunc(lasting.Files, func(file plugin.BoundFile) bool { return file.Bind == text })
 		switch {
-		case m.ReadOnly && filepath.IsLocal(b.path):
+		case isCopied, m.ReadOnly && filepath.IsLocal(b.path):
 			lasting.Sources = append(lasting.Sources, directoryVolume(b.path))
 		case b.canBeVolume():
 			data.Dir = b.path
