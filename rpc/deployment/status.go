@@ -172,7 +172,7 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 	if status.GetDeployment() == nil {
 		status.Summary = notDeployed(status.GetBuild(), tx.Deployments(ref, true, 1))
 	}
-	if id := status.GetDeployment().GetId(); id != "" && !status.GetHealthy() {
+	if id := status.GetDeployment().GetId(); id != "" && !status.GetHealthy() && !status.GetDeployment().IsGivenUp() {
 		status.Summary += endedText(tx.Instances(ref, id, true))
 	}
 	if status.GetDeployment() != nil && !status.GetHealthy() {

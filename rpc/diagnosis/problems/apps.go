@@ -80,7 +80,7 @@ func (s *scan) checkApps() {
 		isReleased := s.State.ServingDeployment(ref) != nil
 		s.checkMaintenance(ref)
 		s.checkInstances(d, instances, isReleased)
-		if isReleased && d.GetEntrypoint() && d.GetInstances() > 0 {
+		if isReleased && d.GetEntrypoint() && d.GetInstances() > 0 && !d.IsGivenUp() {
 			s.checkRestarts(d, instances)
 		}
 	}
@@ -155,6 +155,9 @@ func (s *scan) checkInstances(d *deploymentpb.Deployment, instances []*deploymen
 	} else if hasFailed {
 		p.Detail = fmt.Sprintf("v%d failed: %s", d.GetSequence(), shorten.Line(d.GetError(), maxError))
 		p.Cause = s.causeAmong(jobKey(ref), jobKey(workspaceOf(ref)))
+	} else if d.IsGivenUp() {
+		p.Detail = "it is not started again after " + amount.Count(d.GetEarlyFailures(), "early failure")
+		p.Remedy = commandLine("logs", ref)
 	}
 	s.add(p)
 }
