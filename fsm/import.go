@@ -19,6 +19,8 @@ import (
 func admitToImport(o *op, spec *jobpb.Spec) error {
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
 	switch {
+	case spec.GetImport() == nil && spec.Deploys(): // The job would keep a checkpoint of a part of the data.
+		return checkImported(o, &apppb.Ref{Project: project, Workspace: workspace})
 	case spec.GetImport() == nil || !o.active(nodeVersion6):
 		return nil
 	case isCausedByLimitedToken(o, spec):

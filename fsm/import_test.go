@@ -25,6 +25,7 @@ func TestImportAndDeploymentsExcludeEachOther(t *testing.T) {
 	m.running("begin", "r", again.GetSpec())
 	end("begin", jobpb.State_STATE_SUCCEEDED)
 	m.refused(errs.Conflict, m.do(deploy))
+	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "up", Spec: spec(up)}))
 	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "other", Spec: importSpec(create, "ssh://b/shop")}))
 
 	m.running("fails", "r", importSpec(up, "ssh://a/shop"))
