@@ -27,7 +27,8 @@ type upCheckpoint struct {
 
 // withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
 func withWayBack(p *pipeline, deploy func() error) error {
-	if isAtomic(p) || p.spec.GetRehearsal() {
+	// The way back from an import is its old host. The checkpoint of a failed attempt would lack that host's later writes.
+	if isAtomic(p) || p.spec.GetRehearsal() || p.spec.GetImport() != nil {
 		return deploy()
 	}
 	p.checkpoint = &upCheckpoint{}
