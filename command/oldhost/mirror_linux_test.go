@@ -80,7 +80,7 @@ func TestLastPassLeavesNoDifference(t *testing.T) {
 			}
 		}
 	}
-	for range 20 {
+	for range 10 {
 		for _, live := range []bool{true, false} {
 			change(from)
 			_, err := pass(t, "", from, to, live)

@@ -92,6 +92,22 @@ func TestRunningSitesMoveIn(t *testing.T) {
 	feed(l, "../docker-compose/bin/docker-compose", "install -D /dev/stdin /usr/local/lib/docker/cli-plugins/docker-compose")
 	subtest(l, "WordPress", moveWordPress)
 	subtest(l, "Gitea", moveGitea)
+	subtest(l, "by hand", fillBeforeFirstStart)
+}
+
+// fillBeforeFirstStart follows the guide's steps for a directory that is too large to be sent with its project.
+func fillBeforeFirstStart(l *Lab) {
+	const script = `set -e; cd; mkdir -p album/uploads; cd album; echo beach >uploads/photo
+		echo 'services: {album: {image: busybox, pull_policy: never, command: [httpd, -f, -h, /up], ports: ["80:80"],
+		  volumes: ["./uploads:/up"]}}' >compose.yaml
+		waypoint volume create dir-uploads
+		waypoint volume cp ./uploads/. dir-uploads:/
+		echo uploads >>.dockerignore
+		waypoint up
+		waypoint exec -- cat /up/photo
+		waypoint destroy -auto-approve
+		waypoint volume cp dir-uploads:/ - | tar -xO ./photo`
+	harness.Prints(l.t, l.Laptop("sh", "-c", script), 0, "beach")
 }
 
 // feed gives a cached file to a script on the old host.
@@ -143,6 +159,10 @@ func moveGitea(l *Lab) {
 	m := beginMove(l, s, "ssh://root@d/k8s0c4", "/var/lib/docker/volumes/k8s0c4_data/_data/bulk")
 	m.try("ann", "/data")
 
+	harness.Prints(l.t, m.interrupt("TERM", "deploy gitea"), 0, "old containers run again")
+	awaitWrites(l, s)
+	harness.Prints(l.t, m.interrupt("KILL", "Stopping the old"), 0, "Stopping the old")
+
 	// A start that damages the copy and then fails must leave the old site serving, and must not harm the next attempt.
 	override := filepath.Join(l.Home(), "gitea", "compose.override.yaml")
 	const failing = `services: {gitea: {command: [sh, -c, "echo >/data/bulk/aaaa; echo >/data/stray; exit 1"]}}`
@@ -182,6 +202,13 @@ func beginMove(l *Lab, s *site, source, bulk string) *siteMove {
 func (m *siteMove) command(flags ...string) *exec.Cmd {
 	args := []string{"env", "--chdir=" + m.lab.Home(), "waypoint", "import", "-name=" + m.project, m.source}
 	return m.lab.Laptop(append(args, flags...)...)
+}
+
+// interrupt returns a command -finish that gets a signal once it has printed a text.
+func (m *siteMove) interrupt(signal, text string) *exec.Cmd {
+	const script = `cd; : >printed; waypoint import -finish -auto-approve -name="$1" "$2" >>printed 2>&1 &
+		until grep -q -e "$4" -e ^Error printed; do sleep 0.1; done; kill -s "$3" $!; wait; cat printed`
+	return m.lab.Laptop("sh", "-c", script, "sh", m.project, m.source, signal, text)
 }
 
 func (m *siteMove) exec(workspace, script string) *exec.Cmd {
