@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -47,6 +48,9 @@ func (v *view) filePath() string { return path.Clean("/" + v.URL.Query().Get("pa
 
 // useFiles opens the file or directory in the page's address.
 func (v *view) useFiles(access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
+	if !utf8.ValidString(v.filePath()) {
+		return errs.New(errs.Invalid, "the name %q is not UTF-8: download the directory that contains it", v.filePath())
+	}
 	ref := v.storageRef()
 	options := volumefiles.Options{
 		Project: ref.GetProject(), Workspace: ref.GetWorkspace(), Volume: ref.GetApp(),

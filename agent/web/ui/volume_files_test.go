@@ -13,7 +13,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"waypoint/api/apppb"
+	"waypoint/api/authpb"
 	"waypoint/internal/filetree"
 	"waypoint/test/must"
 )
@@ -76,4 +79,9 @@ func TestBrokenDownloadFailsInTheBrowser(t *testing.T) {
 	if _, err := io.ReadAll(answer.Body); err == nil {
 		t.Error("a part of the file looks complete")
 	}
+}
+
+func TestFileNamesThatAreNotUTF8AreRefused(t *testing.T) {
+	b := newBrowser(t, authpb.Role_ROLE_DEVELOPER, func(grpc.ServiceRegistrar) {})
+	equal(t, b.get("/data/shop/volume/uploads/download?path=gr%FC").Status, "400 Bad Request")
 }
