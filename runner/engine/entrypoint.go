@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -15,6 +16,9 @@ import (
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 )
+
+// EnvKeptFiles tells the entrypoint where it saves the app's changes to configuration files.
+const EnvKeptFiles = "WAYPOINT_ENTRYPOINT_KEPT_FILES"
 
 // ReadEntrypoint reads the entrypoint for the engine's own platform.
 func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte, error) {
@@ -59,7 +63,10 @@ func makeHostsWritable(ctx context.Context, e *Engine, id string) {
 	}
 	c := found.Container
 	runsAsRoot := slices.Contains([]string{"", "0", "root"}, c.Config.User)
-	if runsAsRoot || c.HostConfig.ReadonlyRootfs {
+	keepsFiles := slices.ContainsFunc(c.Config.Env, func(entry string) bool {
+		return strings.HasPrefix(entry, EnvKeptFiles+"=") // The user then needs directories in a volume.
+	})
+	if runsAsRoot || (c.HostConfig.ReadonlyRootfs && !keepsFiles) {
 		return
 	}
 	if c.Path != image.EntrypointPath {

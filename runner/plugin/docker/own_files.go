@@ -15,14 +15,13 @@ import (
 const (
 	envOwnNames     = "WAYPOINT_ENTRYPOINT_OWN_NAMES"
 	envGrantedFiles = "WAYPOINT_ENTRYPOINT_GRANTED_FILES"
-	envKeptFiles    = "WAYPOINT_ENTRYPOINT_KEPT_FILES"
 )
 
 // addOwnFiles tells the entrypoint what it must write where only root can: the app's own names in /etc/hosts, and the
 // configuration files. The label has the engine's runner give those files to the container's user.
 func (l *launch) addOwnFiles(req *plugin.DeployRequest, body *Body, variables map[string]string) {
 	for _, file := range slices.Sorted(maps.Keys(body.KeepFiles)) {
-		variables[envKeptFiles] += file + "\t" + body.KeepFiles[file] + "\n"
+		variables[engine.EnvKeptFiles] += file + "\t" + body.KeepFiles[file] + "\n"
 		l.labels[engine.LabelNames] = engine.OnlyOwnNames
 	}
 	if body.ReadOnly {
