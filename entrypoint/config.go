@@ -98,8 +98,7 @@ type Config struct {
 
 	warnings []string // about invalid options
 
-	grantedFiles []string
-	keptFiles    map[string]string
+	files        fileOptions
 	writeFile    files.WriteFunc
 	startProcess child.StartFunc
 }
@@ -191,8 +190,8 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 	}
 	c.readNetwork(environ)
 	c.readInitOptions(environ)
-	c.grantedFiles = grantedPaths(child.Getenv(environ, EnvGrantedFiles))
-	c.keptFiles = keptPaths(child.Getenv(environ, EnvKeptFiles))
+	c.files.granted = grantedPaths(child.Getenv(environ, EnvGrantedFiles))
+	c.files.kept = keptPaths(child.Getenv(environ, EnvKeptFiles))
 	c.bytes(environ, EnvLogBytes, &c.LogBytes)
 	c.bytes(environ, EnvRotateBytes, &c.RotateBytes)
 	switch text := child.Getenv(environ, EnvRestart); text {

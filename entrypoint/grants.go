@@ -15,6 +15,12 @@ import (
 // grantWait is how long after the entrypoint's start the platform may call grantFiles.
 const grantWait = 4 * time.Second
 
+// fileOptions says how the platform has prepared configuration files.
+type fileOptions struct {
+	granted []string          // see EnvGrantedFiles
+	kept    map[string]string // see EnvKeptFiles
+}
+
 // grantedPaths returns the paths in a value of EnvGrantedFiles.
 func grantedPaths(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
@@ -34,8 +40,8 @@ func keptPaths(text string) map[string]string {
 // newFileSet returns the set for the configuration files.
 func (c Config) newFileSet() *files.Set {
 	set := files.NewSet(c.writeFile)
-	set.ExpectGrants(c.grantedFiles, c.Started.Add(grantWait))
-	for path, lasting := range c.keptFiles {
+	set.ExpectGrants(c.files.granted, c.Started.Add(grantWait))
+	for path, lasting := range c.files.kept {
 		set.Keep(path, lasting)
 	}
 	return set

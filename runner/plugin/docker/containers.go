@@ -66,12 +66,7 @@ func deployContainers(
 	if err != nil {
 		return nil, err
 	}
-	ofImage := imageSettings{
-		entrypoint: config.Entrypoint,
-		command:    config.Cmd,
-		ports:      plugin.PortsOf(config.Env, config.ExposedPorts),
-	}
-	l, err := planLaunch(ctx, e, req, body, ofImage, portTaken)
+	l, err := planLaunch(ctx, e, req, body, settingsOf(image), portTaken)
 	if err != nil {
 		return nil, err
 	}
@@ -127,6 +122,15 @@ func deployContainers(
 	}
 	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
 	return deployed, err
+}
+
+func settingsOf(image *engine.Image) imageSettings {
+	config := image.Config
+	return imageSettings{
+		entrypoint: config.Entrypoint,
+		command:    config.Cmd,
+		ports:      plugin.PortsOf(config.Env, config.ExposedPorts),
+	}
 }
 
 // linkFiles gives the containers an image with links for these configuration files, and the volume that they lead to.

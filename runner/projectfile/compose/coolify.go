@@ -341,7 +341,7 @@ func (c *coolify) finish(project *types.Project) {
 			config.Restart = types.RestartPolicyUnlessStopped
 		}
 		joinDefaultNetwork(&config)
-		if c.followsCatalog() {
+		if c.options.followsCatalog() {
 			c.preferPublished(config.Ports)
 		}
 		texts := slices.Concat([]string(config.Command), config.Entrypoint)

@@ -31,7 +31,7 @@ func conflictingDefaults(text string) map[string]bool {
 // default to .env, so it holds wherever the variable is used.
 func (c *coolify) defineDefaults(service string, conflicting map[string]bool) {
 	entries := environmentOf(c.services[service])
-	if _, isMapping := c.services[service]["environment"].(document); isMapping && c.followsCatalog() {
+	if _, isMapping := c.services[service]["environment"].(document); isMapping && c.options.followsCatalog() {
 		lines := map[string]int{}
 		for _, entry := range entries {
 			lines[entry[0]] = c.files.find("services", service, "environment", entry[0]).Line
@@ -44,7 +44,7 @@ func (c *coolify) defineDefaults(service string, conflicting map[string]bool) {
 			continue
 		}
 		name, operator, value := found[1], found[2], found[3]
-		affectsOthers := c.uses[name].withoutDefault || (conflicting[name] && c.followsCatalog())
+		affectsOthers := c.uses[name].withoutDefault || (conflicting[name] && c.options.followsCatalog())
 		if c.vars.byName[name] != nil || !affectsOthers {
 			continue
 		}

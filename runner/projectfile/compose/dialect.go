@@ -30,7 +30,7 @@ func (in *input) isNewTemplate() bool { return in.options.IsTemplate && in.diale
 
 // followsCatalog reports whether values and ports are the catalog's even where release 0.3 has read others. The data of
 // a project that may have been deployed with those depends on them.
-func (in *input) followsCatalog() bool { return in.options.IsTemplate && !in.options.Legacy.Any() }
+func (o Options) followsCatalog() bool { return o.IsTemplate && !o.Legacy.Any() }
 
 // templateRemedy is the advice for a template that is read like a deployed Compose file.
 const templateRemedy = `if nothing is deployed yet, run "waypoint init -from=." to get the template's values`

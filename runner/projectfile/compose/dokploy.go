@@ -60,7 +60,7 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 	if !r.options.Legacy.Any() {
 		source = strings.ReplaceAll(source, "\r\n", "\n") // Git for Windows adds these, and they break scripts.
 	}
-	if r.followsCatalog() {
+	if r.options.followsCatalog() {
 		source = strictStrings(source)
 	}
 	var manifest dokployManifest
@@ -77,7 +77,7 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 	}
 	d := &dokploy{reader: r, path: path, filesDir: filepath.Join(filepath.Dir(path), "..", "files")}
 	d.values = newDokployValues(r.vars, manifest.Variables, dokployEnvironment(manifest.Config.Env))
-	d.values.prefersHelpers = r.followsCatalog()
+	d.values.prefersHelpers = r.options.followsCatalog()
 	_, services := r.servicesOf(doc)
 	d.addRoutes(manifest.Config.Domains, services)
 	d.defineVariables(uses)

@@ -371,6 +371,9 @@ func checkBakeable(app plugin.App, spec Spec, binds []projectBind, declared map[
 
 // writeBinds writes the files of binds to an archive, so that they replace what a container has at their targets.
 func writeBinds(archive *tar.Writer, projectDir string, binds []projectBind) error {
+	if len(binds) == 0 {
+		return nil
+	}
 	project, err := os.OpenRoot(projectDir)
 	if err != nil {
 		return err
