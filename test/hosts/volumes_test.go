@@ -32,8 +32,9 @@ func testVolumes(l *Lab) {
 	subtest(l, "a plain volume is converted", plainVolumeIsConverted)
 	subtest(l, "a directory of a Compose file", directoryOfAComposeFile)
 	subtest(l, "reboots move the writer", rebootsMoveTheWriter)
-	// This is last, because a machine that is back from a power cut can make the swarm elect another leader.
+	// These are last, because a machine that is back from a power cut can make the swarm elect another leader.
 	subtest(l, "WordPress survives its machine", wordPressSurvivesItsMachine)
+	subtest(l, "files go in and out", filesGoInAndOut)
 }
 
 func wordPressSurvivesItsMachine(l *Lab) {
