@@ -67,6 +67,8 @@ func (opts *filesFlags) use(
 	case err != nil:
 		return err
 	case slices.Contains(agents, host):
+	case host != env.Host && o.At != nil && len(agents) > 0:
+		o.OnHost = agents[0] // The backups outlive the volume's machine.
 	case host != env.Host:
 		return errs.New(errs.Unavailable, `volume %s is on %s, where no runner is connected: `+
 			`start "waypoint runner agent" there, or run this command there`, o.Volume, host)
@@ -173,9 +175,25 @@ func showFileEntry(w io.Writer, e filetree.Entry, zone *time.Location) error {
 	}
 	name = strings.ReplaceAll(output.Escape(name), "\n", `\n`)
 	owner := fmt.Sprintf("%d:%d", e.UID, e.GID)
-	_, err := fmt.Fprintf(w, "%-11s %-11s %11d  %s  %s\n",
-		strings.ToLower(e.Mode.String()), owner, e.Size, e.ModTime.In(zone).Format(time.DateTime), name)
+	_, err := fmt.Fprintf(w, "%s  %-11s %11d  %s  %s\n",
+		modeText(e.Mode), owner, e.Size, e.ModTime.In(zone).Format(time.DateTime), name)
 	return err
+}
+
+// modeText formats a mode as "ls -l" does.
+func modeText(mode fs.FileMode) string {
+	text := []byte(mode.Perm().String())
+	kinds := map[fs.FileMode]byte{0: '-', fs.ModeDir: 'd', fs.ModeSymlink: 'l', fs.ModeSocket: 's', fs.ModeNamedPipe: 'p'}
+	text[0] = cmp.Or(kinds[mode.Type()], '?')
+	for i, bit := range []fs.FileMode{fs.ModeSetuid, fs.ModeSetgid, fs.ModeSticky} {
+		execute := &text[3*i+3]
+		if mode&bit != 0 && *execute == 'x' {
+			*execute = "sst"[i]
+		} else if mode&bit != 0 {
+			*execute = "SST"[i]
+		}
+	}
+	return string(text)
 }
 
 func fileJSON(e filetree.Entry) ([]byte, error) {

@@ -35,6 +35,7 @@ type Options struct {
 	Path     string // calls must stay at or below it; empty for the whole volume
 	Access   jobpb.FilesWork_Access
 	At       *timestamppb.Timestamp // selects the last snapshot or backup until then; nil for the present files
+	OnHost   string                 // runs the job there instead of on the volume's machine, which works only for backups
 	RunnerID string                 // of a runner inside the caller; empty for the permanent one of the volume's machine
 	Notes    io.Writer              // gets lines that say what the job does; it may be nil
 }
@@ -48,8 +49,12 @@ func (o Options) Host(ctx context.Context, cc grpc.ClientConnInterface) (string,
 	}
 	at := slices.IndexFunc(reply.GetVolumes(), func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == o.Volume })
 	if at < 0 {
-		return "", errs.New(errs.NotFound, `project %s has no volume %q in workspace %s: see "waypoint volume list"`,
-			o.Project, o.Volume, o.Workspace)
+		remedy := `see "waypoint volume list"`
+		if o.Access >= jobpb.FilesWork_ACCESS_WRITE {
+			remedy += `, or make it with "waypoint volume create"`
+		}
+		return "", errs.New(errs.NotFound, "project %s has no volume %q in workspace %s: %s",
+			o.Project, o.Volume, o.Workspace, remedy)
 	}
 	return reply.GetVolumes()[at].GetVolume().Agent(), nil
 }
@@ -101,7 +106,7 @@ func (o Options) spec(ctx context.Context, cc grpc.ClientConnInterface) (*jobpb.
 		Volume:    o.Volume,
 		BackupAt:  o.At,
 		Files:     &jobpb.FilesWork{Access: o.Access, Path: path},
-		Target:    &jobpb.Target{Host: host, RunnerId: o.RunnerID},
+		Target:    &jobpb.Target{Host: cmp.Or(o.OnHost, host), RunnerId: o.RunnerID},
 	}
 	if o.Access == jobpb.FilesWork_ACCESS_REPLACE {
 		spec.Operation = jobpb.Operation_OPERATION_VOLUME_REPLACE

@@ -63,6 +63,7 @@ func TestFilesOfAPlainVolume(t *testing.T) {
 	u.startAgent()
 	u.await(tested)
 	u.sees(true, "out -> /etc", "volume", "ls", "uploads:/site")
+	u.sees(true, "drwxr-s---  70:71", "volume", "ls", "uploads:/site")
 	u.sees(true, "BACKUP", "volume", "ls")
 	if out := u.sees(true, `"mode":"2750"`, "volume", "ls", "-json", "-recursive", "uploads"); !json.Valid([]byte(out)) {
 		t.Error("the list is not JSON")

@@ -16,6 +16,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/allowance"
 	"waypoint/internal/filetree"
+	"waypoint/internal/ids"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -133,7 +134,8 @@ func (v *Volume) createHelper(
 		StdinOnce:   true,
 		AttachStdin: true,
 	}
-	created, err := v.engine.CreateContainer(ctx, client.ContainerCreateOptions{Config: config, HostConfig: &host})
+	name := "waypoint-volume-cp-" + ids.New() // Deployments and restores name a container that is in their way.
+	created, err := v.engine.CreateContainer(ctx, client.ContainerCreateOptions{Name: name, Config: config, HostConfig: &host})
 	if err != nil {
 		return "", errs.New(errs.Conflict, "create a container for volume %s: %w", v.name, err)
 	}
