@@ -48,6 +48,8 @@ type Config struct {
 	// Probe makes the client leave a frozen node within 5 s instead of 16 s, at the cost of a call
 	// every 2 s while the node is quiet. Runners set it, because jobs wait for them.
 	Probe bool
+	// Bulk lets each stream receive megabytes ahead of its reader, so that downloads fill a link with a long delay.
+	Bulk bool
 	// Logger logs when the client changes nodes. Default: no log.
 	Logger hclog.Logger
 	// Dial opens a TCP connection to host:port. Default: a net.Dialer. Tests set it to reach

@@ -29,7 +29,8 @@ const (
 	// The flow control windows have fixed sizes. To tune them, gRPC would ping the
 	// server with each answer, which costs as much as the call.
 	streamWindow = 256 << 10
-	connWindow   = 4 << 20
+	connWindow   = 1 << 20
+	bulkWindow   = 8 << 20 // replaces both with Config.Bulk
 )
 
 var errDialedBefore = errors.New("the connection has ended")
@@ -131,6 +132,10 @@ func (c *Client) connect(ctx context.Context, addr string, useDrained bool) (*no
 }
 
 func (c *Client) dialOptions(transport *dialTracker) []grpc.DialOption {
+	var minWindow int32
+	if c.cfg.Bulk {
+		minWindow = bulkWindow
+	}
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
 		grpc.WithContextDialer(transport.dial),
@@ -149,8 +154,8 @@ func (c *Client) dialOptions(transport *dialTracker) []grpc.DialOption {
 			PermitWithoutStream: true,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
-		grpc.WithStaticStreamWindowSize(streamWindow),
-		grpc.WithStaticConnWindowSize(connWindow),
+		grpc.WithStaticStreamWindowSize(max(streamWindow, minWindow)),
+		grpc.WithStaticConnWindowSize(max(connWindow, minWindow)),
 	}
 }
 

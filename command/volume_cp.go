@@ -35,6 +35,7 @@ func volumeCpCommand() *cli.Command {
 	f.Bool(&t.replaces, "replace", "replace all files of the volume by those of a directory or a tar stream")
 	approve := cli.ApprovalFlag(f)
 	t.jobFlags = newVolumeJobFlags(f)
+	t.conn.Bulk = true
 	return &cli.Command{
 		Synopsis: "Copy files to or from a volume",
 		Args:     "SOURCE TARGET",

@@ -27,12 +27,14 @@ type Target struct {
 	Token string
 	// Learned are more servers, which the cluster has named in earlier runs.
 	Learned []string
+	Bulk    bool // as in client.Config
 }
 
 // Connection holds the flags of a command that connects to a cluster.
 type Connection struct {
 	Timeout time.Duration // -timeout; 0 if it was not given
 	JSON    bool          // -json
+	Bulk    bool          // the command downloads much
 	// Dialed is the cluster that Run has connected to.
 	Dialed Target
 
@@ -88,7 +90,7 @@ func JSONFlag(f *Flags, p *bool) {
 // Target returns the cluster to connect to. It takes the addresses, the certificate authority and the token each from
 // the first place that has it: the flags, the environment (unless -context is given), and the saved context.
 func (c *Connection) Target(env *Env) (Target, error) {
-	t := Target{Addrs: SplitList(c.addr), CA: c.ca, Token: c.token}
+	t := Target{Addrs: SplitList(c.addr), CA: c.ca, Token: c.token, Bulk: c.Bulk}
 	c.tokenSource = "the token is from -token"
 	name := c.context
 	if name == "" {

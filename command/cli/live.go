@@ -44,6 +44,7 @@ func newClient(t Target, isService bool, logger hclog.Logger) (*pinningClient, e
 		Token:    t.Token,
 		Spread:   isService,
 		Probe:    isService,
+		Bulk:     t.Bulk,
 		Logger:   logger,
 	})
 	return &pinningClient{Client: c, pin: CAFingerprint(t.CA)}, err
