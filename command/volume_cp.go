@@ -135,7 +135,8 @@ func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err err
 	if t.uploads {
 		return t.planUpload(env, local)
 	}
-	return t.planDownload(env, local)
+	t.planDownload(env, local)
+	return nil
 }
 
 func (t *fileTransfer) planUpload(env *cli.Env, local string) error {
@@ -163,7 +164,7 @@ func (t *fileTransfer) planUpload(env *cli.Env, local string) error {
 	return nil
 }
 
-func (t *fileTransfer) planDownload(env *cli.Env, local string) error {
+func (t *fileTransfer) planDownload(env *cli.Env, local string) {
 	t.volume.Access = jobpb.FilesWork_ACCESS_READ
 	t.copy.Source, t.copy.Name = strings.TrimSuffix(t.volume.Path, "/."), path.Base("./"+t.volume.Path)
 	if t.copy.Name == "." {
@@ -181,7 +182,6 @@ func (t *fileTransfer) planDownload(env *cli.Env, local string) error {
 		target += "/"
 	}
 	t.copy.To, t.copy.Target = filetree.Dir{Path: dir}, target
-	return nil
 }
 
 // run copies the files, and continues after a break. A tar stream cannot be repeated.

@@ -11,6 +11,7 @@ import (
 	"waypoint/client"
 	"waypoint/client/files"
 	"waypoint/errs"
+	"waypoint/runner/volumes"
 )
 
 const (
@@ -63,7 +64,7 @@ func serveUser(ctx context.Context, o *operation, stage string, ticket filesTick
 	job.Output = io.MultiWriter(job.Output, user)
 	job.Copies.Output = job.Output
 	job.Progress = func(message string) { fmt.Fprintln(job.Output, message) }
-	err = job.ServeFiles(ctx, user)
+	err = volumes.ServeFiles(ctx, job, user)
 	if err != nil && errors.Is(context.Cause(ctx), errCanceled) {
 		err = errs.New(errs.Canceled, "job %s was canceled", o.fence.GetJobId())
 	}

@@ -23,18 +23,18 @@ const instantLimit = 10 * time.Second
 
 // filesJob is a job that serves the files of its volume to a user.
 type filesJob struct {
-	*openJob
+	job   *openJob
 	user  filetree.Conn
 	files dockervolume.Files
 }
 
 // ServeFiles lets a user list, read, write or replace the volume's files, as the job's spec says.
-func (j *Job) ServeFiles(ctx context.Context, user filetree.Conn) error {
+func ServeFiles(ctx context.Context, j *Job, user filetree.Conn) error {
 	work := j.Spec.GetFiles()
 	f := &filesJob{
-		openJob: &openJob{Job: j, api: volumepb.NewVolumeServiceClient(j.Conn)},
-		user:    user,
-		files:   dockervolume.Files{Path: work.GetPath(), Writes: work.Writes(), Entrypoint: j.Entrypoint},
+		job:   &openJob{Job: j, api: volumepb.NewVolumeServiceClient(j.Conn)},
+		user:  user,
+		files: dockervolume.Files{Path: work.GetPath(), Writes: work.Writes(), Entrypoint: j.Entrypoint},
 	}
 	source, err := f.source(ctx)
 	if err != nil {
@@ -42,59 +42,56 @@ func (j *Job) ServeFiles(ctx context.Context, user filetree.Conn) error {
 	}
 	if source.TriesBackups {
 		_, err := j.run(ctx, func(open *openJob, ctx context.Context) (string, error) {
-			f.openJob = open
+			f.job = open
 			return "", f.serveBackup(ctx, source)
 		})
 		return err
 	}
-	f.work = &volumepb.GetWorkResponse{Volume: source.GetVolume()}
-	f.volume, err = dockervolume.Open(ctx, j.App, source.GetVolume().GetSource(), j.Output)
+	f.job.work = &volumepb.GetWorkResponse{Volume: source.GetVolume()}
+	f.job.volume, err = dockervolume.Open(ctx, j.App, source.GetVolume().GetSource(), j.Output)
 	if err != nil {
 		return err
 	}
-	defer f.volume.Close()
+	defer f.job.volume.Close()
 	switch {
-	case f.hasCopies():
+	case f.job.hasCopies():
 		return f.serveCopies(ctx, source.Snapshot)
-	case !f.isHere():
-		return f.explainAbsence(ctx)
-	}
-	if err := f.volume.CheckOwner(); err != nil {
-		return err
+	case !f.job.isHere():
+		return f.job.explainAbsence(ctx)
 	}
 	if f.access() == jobpb.FilesWork_ACCESS_REPLACE {
 		return f.replace(ctx)
 	}
-	return f.volume.Serve(ctx, f.files, user)
+	return f.job.volume.Serve(ctx, f.files, user)
 }
 
-func (f *filesJob) access() jobpb.FilesWork_Access { return f.Spec.GetFiles().GetAccess() }
+func (f *filesJob) access() jobpb.FilesWork_Access { return f.job.Spec.GetFiles().GetAccess() }
 
 func (f *filesJob) source(ctx context.Context) (Source, error) {
-	answer, err := f.api.List(ctx, &volumepb.ListRequest{App: f.workspace()})
+	answer, err := f.job.api.List(ctx, &volumepb.ListRequest{App: f.job.workspace()})
 	if err != nil {
 		return Source{}, err
 	}
-	name := f.Spec.GetVolume()
+	name := f.job.Spec.GetVolume()
 	i := slices.IndexFunc(answer.GetVolumes(), func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
 	if i < 0 {
 		return Source{}, errs.New(errs.NotFound, `there is no volume %q: see "waypoint volume list"`, name)
 	}
 	var at time.Time
-	if f.Spec.GetBackupAt() != nil {
-		at = f.Spec.GetBackupAt().AsTime()
+	if f.job.Spec.GetBackupAt() != nil {
+		at = f.job.Spec.GetBackupAt().AsTime()
 	}
 	return chooseSource(answer.GetVolumes()[i], at)
 }
 
 // serveCopies serves a snapshot of a volume with copies or, if that is nil, the present files.
 func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot) error {
-	v, err := f.Copies.awaitWriter(ctx, f.work.GetVolume().GetId(), writerLimit)
+	v, err := f.job.Copies.awaitWriter(ctx, f.job.work.GetVolume().GetId(), writerLimit)
 	if err != nil {
 		return err
 	}
 	moved := errs.New(errs.Unavailable, "volume %s has changed its writer", v.GetName())
-	if f.checkWriter(v) != nil {
+	if f.job.checkWriter(v) != nil {
 		return moved
 	}
 	f.files.Copies = new(describe(v))
@@ -103,10 +100,10 @@ func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot)
 	case f.access() == jobpb.FilesWork_ACCESS_REPLACE:
 		return f.replace(ctx)
 	case snapshot != nil:
-		f.printf("From %s.\n", describeSnapshot(snapshot))
+		f.job.printf("From %s.\n", describeSnapshot(snapshot))
 	case f.access() == jobpb.FilesWork_ACCESS_READ:
-		if _, err := f.Copies.takeSnapshot(ctx, v.GetId(), instant, instantLimit); err != nil {
-			f.printf("Warning: the files are read while the apps can change them: %v\n", err)
+		if _, err := f.job.Copies.takeSnapshot(ctx, v.GetId(), instant, instantLimit); err != nil {
+			f.job.printf("Warning: the files are read while the apps can change them: %v\n", err)
 		} else {
 			snapshot = instant
 		}
@@ -114,18 +111,18 @@ func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot)
 	if snapshot != nil {
 		f.files.SnapshotDir = copiespb.SnapshotPath(v.GetId(), snapshot.GetId())
 	}
-	err = f.volume.Serve(ctx, f.files, f.user)
+	err = f.job.volume.Serve(ctx, f.files, f.user)
 	if !f.files.Writes {
 		return err
 	}
 	if err == nil {
-		err = f.Copies.awaitCopy(ctx, v.GetId(), time.Now())
+		err = f.job.Copies.awaitCopy(ctx, v.GetId(), time.Now())
 	}
 	if err == nil {
-		_, err = f.Copies.takeSnapshot(ctx, v.GetId(), instant, transferLimit)
+		_, err = f.job.Copies.takeSnapshot(ctx, v.GetId(), instant, transferLimit)
 	}
 	// Another writer may have taken the snapshot, without the uploaded files.
-	now, readErr := f.Copies.API.Get(ctx, &copiespb.GetRequest{Id: v.GetId()})
+	now, readErr := f.job.Copies.API.Get(ctx, &copiespb.GetRequest{Id: v.GetId()})
 	if readErr == nil && now.GetVolume().GetGeneration() != v.GetGeneration() {
 		return moved
 	}
@@ -134,50 +131,50 @@ func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot)
 
 // replace takes the user's files while the apps run, and then swaps them in as a restore does.
 func (f *filesJob) replace(ctx context.Context) error {
-	serving, err := f.servingDeployments(ctx)
+	serving, err := f.job.servingDeployments(ctx)
 	if err != nil {
 		return err
 	}
-	r := dockervolume.Replacement{Entrypoint: f.Entrypoint, Before: f.beforeName(), Done: func() error { return nil }}
+	r := dockervolume.Replacement{Entrypoint: f.job.Entrypoint, Before: beforeName(f.job), Done: func() error { return nil }}
 	for _, d := range serving {
 		r.Serving = append(r.Serving, d.GetId())
 	}
-	r.Elsewhere, err = f.volumesElsewhere(ctx)
+	r.Elsewhere, err = f.job.volumesElsewhere(ctx)
 	if err != nil {
 		return err
 	}
-	if err := f.volume.CheckReplace(ctx, r.Serving); err != nil {
+	if err := f.job.volume.CheckReplace(ctx, r.Serving); err != nil {
 		return err
 	}
 	f.files.Stages = true
-	if err := f.volume.Serve(ctx, f.files, f.user); err != nil {
+	if err := f.job.volume.Serve(ctx, f.files, f.user); err != nil {
 		return err
 	}
-	kept := "the Docker volume " + r.Before + " on " + f.volume.Host
-	if f.hasCopies() {
-		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, f.Spec.GetVolume())
-		err = f.replaceCopies(ctx, r, ids.New())
+	kept := "the Docker volume " + r.Before + " on " + f.job.volume.Host
+	if f.job.hasCopies() {
+		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, f.job.Spec.GetVolume())
+		err = f.job.replaceCopies(ctx, r, ids.New())
 	} else {
-		_, err = f.volume.Replace(ctx, r)
+		_, err = f.job.volume.Replace(ctx, r)
 	}
 	if err != nil {
 		return err
 	}
-	f.printf("The earlier files are in %s.\n", kept)
-	if err := f.volume.RemoveStaged(context.WithoutCancel(ctx)); err != nil {
-		f.printf("Warning: %v\n", err)
+	f.job.printf("The earlier files are in %s.\n", kept)
+	if err := f.job.volume.RemoveStaged(context.WithoutCancel(ctx)); err != nil {
+		f.job.printf("Warning: %v\n", err)
 	}
 	return nil
 }
 
 // serveBackup serves the last backup up to the job's time, unless the source's snapshot is newer.
 func (f *filesJob) serveBackup(ctx context.Context, s Source) error {
-	toolbox, err := f.volume.Scratch(ctx, f.image())
+	toolbox, err := f.job.volume.Scratch(ctx, f.job.image())
 	if err != nil {
 		return err
 	}
 	defer toolbox.Close(ctx)
-	copies, err := f.findCopies(ctx, toolbox)
+	copies, err := f.job.findCopies(ctx, toolbox)
 	isOlder := err == nil && !copies[0].Time.After(s.Snapshot.GetCreatedAt().AsTime())
 	if s.Snapshot != nil && (isOlder || errs.Is(err, errs.NotFound)) {
 		return f.serveCopies(ctx, s.Snapshot)
@@ -185,19 +182,19 @@ func (f *filesJob) serveBackup(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
-	f.printf("From the backup of %s.\n", TimeText(copies[0].Time))
-	tree := backupTree{ctx: ctx, job: f.openJob, toolbox: toolbox, copies: copies}
+	f.job.printf("From the backup of %s.\n", TimeText(copies[0].Time))
+	tree := backupTree{ctx: ctx, job: f.job, toolbox: toolbox, copies: copies}
 	if f.access() == jobpb.FilesWork_ACCESS_LIST {
 		return filetree.Serve(f.user, tree)
 	}
 	for _, c := range copies {
 		err = tree.use(c, func(ctx context.Context, repo *restic.Repository) error {
-			progress := f.startProgress("fetching from " + c.place)
+			progress := f.job.startProgress("fetching from " + c.place)
 			return repo.RestorePath(ctx, c.Snapshot, dockervolume.DataDir, f.files.Path, dockervolume.ScratchDir, progress)
 		})
 		if err == nil {
 			f.files.Backup = toolbox
-			return f.volume.Serve(ctx, f.files, f.user)
+			return f.job.volume.Serve(ctx, f.files, f.user)
 		}
 	}
 	return err

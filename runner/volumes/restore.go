@@ -114,7 +114,7 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 
 	j.Progress("replacing the files")
 	recorded := j.work.GetVolume()
-	before := j.beforeName()
+	before := beforeName(j)
 	started, err := j.volume.Replace(ctx, dockervolume.Replacement{
 		From:       toolbox,
 		Image:      j.image(),
@@ -152,7 +152,7 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 }
 
 // beforeName returns the name of the Docker volume that keeps the replaced files of a plain volume.
-func (j *openJob) beforeName() string {
+func beforeName(j *openJob) string {
 	return j.work.GetVolume().GetSource() + "-before-" + j.AssignedAt.Format("20060102-150405")
 }
 

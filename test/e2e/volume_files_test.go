@@ -76,6 +76,9 @@ func TestFilesOfAPlainVolume(t *testing.T) {
 		u.sees(false, "", "volume", "ls", "-token="+token, "uploads")
 	}
 
+	developer := strings.TrimSpace(mustRun(t, u.cluster, t.Context(), "token", "create", "-subject=dev", "-project=shop"))
+	u.sees(true, "site/", "volume", "ls", "-token="+developer, "uploads")
+
 	u.shell(`rm -r site`)
 	u.sees(true, "[a]*", "volume", "ls", "-at=1s", "uploads:/site/d")
 	u.sees(false, "the backup has no file", "volume", "ls", "-at=1s", "uploads:/nothing")

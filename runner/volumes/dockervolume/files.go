@@ -36,20 +36,20 @@ type Files struct {
 	Copies      *plugin.Volume // is set for a volume with copies, of which this machine is the writer
 	SnapshotDir string         // a directory of the machine
 	Backup      *Toolbox       // a toolbox from Scratch that has the files in ScratchDir + DataDir
-	Stages      bool           // selects the volume Staged, for a later Replace
+	Stages      bool           // selects the staged volume, for a later Replace
 	Entrypoint  plugin.Binary
 }
 
-// Staged returns the name of the volume that collects the files of a replacement. It outlives a broken connection.
-func (v *Volume) Staged() string { return v.name + ".waypoint-incoming" }
+// staged returns the name of the volume that collects the files of a replacement. It outlives a broken connection.
+func (v *Volume) staged() string { return v.name + ".waypoint-incoming" }
 
-// RemoveStaged deletes the volume Staged.
+// RemoveStaged deletes the staged volume.
 func (v *Volume) RemoveStaged(ctx context.Context) error {
-	return engine.RemoveVolume(ctx, v.engine, v.Staged())
+	return engine.RemoveVolume(ctx, v.engine, v.staged())
 }
 
-// CheckOwner refuses a plain volume that the job's apps could not mount. A developer can record any name as a volume.
-func (v *Volume) CheckOwner() error {
+// checkOwner refuses a plain volume that the job's apps could not mount. A developer can record any name as a volume.
+func (v *Volume) checkOwner() error {
 	name := v.name
 	labels := v.inventory.Volumes[name].Labels
 	generation := engine.VolumeLabels(v.app)[engine.LabelWorkspaceGeneration]
@@ -65,6 +65,11 @@ func (v *Volume) CheckOwner() error {
 // Serve answers the calls of a filetree.Remote. It returns nil once the user has committed and the files are synced.
 // It may leave a call of user.Recv behind, which ends with the connection.
 func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
+	if f.Copies == nil && f.Backup == nil {
+		if err := v.checkOwner(); err != nil {
+			return err
+		}
+	}
 	data := engine.VolumeAt(v.name, DataDir, nil)
 	if f.SnapshotDir != "" {
 		data = mount.Mount{Type: mount.TypeBind, Source: f.SnapshotDir, Target: DataDir}
@@ -79,10 +84,10 @@ func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
 		host = container.HostConfig{VolumesFrom: []string{f.Backup.id + ":ro"}}
 		args = []string{"--read-files", stagedDir, f.Path}
 	case f.Stages:
-		if left, exists := v.inventory.Volumes[v.Staged()]; exists && !engine.OwnerOf(left.Labels).Is(v.app) {
+		if left, exists := v.inventory.Volumes[v.staged()]; exists && !engine.OwnerOf(left.Labels).Is(v.app) {
 			return errs.New(errs.Conflict, "the Docker volume %s on %s is not of this workspace: remove it", left.Name, v.Host)
 		}
-		host.Mounts = append(host.Mounts, engine.VolumeAt(v.Staged(), stagedDir, engine.VolumeLabels(v.app)))
+		host.Mounts = append(host.Mounts, engine.VolumeAt(v.staged(), stagedDir, engine.VolumeLabels(v.app)))
 		args = []string{"--stage-files", stagedDir, DataDir}
 	case f.Writes:
 		args = []string{"--write-files", DataDir, f.Path}

@@ -33,7 +33,7 @@ const (
 
 // Replacement is the input of Volume.Replace.
 type Replacement struct {
-	From   *Toolbox // a toolbox from Scratch that has the new files in ScratchDir + DataDir; nil if Staged has them
+	From   *Toolbox // a toolbox from Scratch that has the new files in ScratchDir + DataDir; nil if Serve has staged them
 	Image  string   // the image of the toolbox that copies the files; it needs a shell
 	Before string   // the name for a new volume, which gets the files that the volume has now
 	// Serving has the IDs of the deployments that should run. They are started if nothing with the volume runs, as
@@ -328,10 +328,10 @@ func (v *Volume) prepareSwap(ctx context.Context, r Replacement, data, before mo
 	}
 	if r.From == nil {
 		// The engine would create an empty volume in place of one that somebody has pruned.
-		if exists, err := hasVolume(ctx, v.engine, v.Staged()); !exists {
+		if exists, err := hasVolume(ctx, v.engine, v.staged()); !exists {
 			return nil, errors.Join(errs.New(errs.Conflict, "the uploaded files are gone: repeat the command"), err)
 		}
-		host.Mounts = append(host.Mounts, engine.VolumeAt(v.Staged(), stagedDir, nil))
+		host.Mounts = append(host.Mounts, engine.VolumeAt(v.staged(), stagedDir, nil))
 		id, err := v.createHelper(ctx, r.Entrypoint, host, []string{"--swap", stagedDir, DataDir, before.Target, kept})
 		return func() (int, error) { return v.runHelper(ctx, id, nil, v.output) }, err
 	}
