@@ -106,7 +106,7 @@ func fillBeforeFirstStart(l *Lab) {
 		waypoint up
 		waypoint exec -- cat /up/photo
 		waypoint destroy -auto-approve
-		waypoint volume cp dir-uploads:/ - | tar -xO ./photo`
+		waypoint volume cp dir-uploads:/ - | tar -xO photo`
 	harness.Prints(l.t, l.Laptop("sh", "-c", script), 0, "beach")
 }
 
