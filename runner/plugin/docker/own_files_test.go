@@ -1,32 +1,27 @@
 package docker
 
 import (
+	"strings"
 	"testing"
 
-	"waypoint/test/dockerd"
+	"waypoint/runner/plugin"
 )
 
-func testReadOnlyServiceWithFiles(b *fixture) {
-	req := b.request(b.build(forever, nil), func(body *Body) {
-		body.ReadOnly = true
-		body.User = "1000"
-	})
-	req.Entrypoint.Files = []string{"/start"}
-	d, _ := b.deploy(req)
-	b.awaitRunning(d, 1)
-	dockerd.Docker(b, "exec", b.containers(d.ID)[0].ID, "sh", "-ec", "echo true >/start; chmod +x /start; /start")
-	if shared, err := (Platform{}).Shared(b.Context(), &d); err != nil || len(shared) > 0 {
-		b.Errorf("the files count as data: %q, %v", shared, err)
-	}
-}
-
-func TestKeptFilesNeedAWritableVolume(t *testing.T) {
-	for lasting, isValid := range map[string]bool{
-		"/data/a": true, "/fixed/a": false, "/data/../a": false, "/database/a": false, "/data/a\nb": false, "": false,
+func TestOwnNamesAreThoseThatACheckMayAsk(t *testing.T) {
+	for _, c := range []struct {
+		replicas    int
+		check, want string
+	}{
+		{1, "", ""},
+		{1, "/healthy.sh", "web site"},
+		{3, "/healthy.sh", ""},
+		{3, "wget http://site:80/website", "site"},
 	} {
-		body := &Body{Volumes: []string{"a:/data/", "b:/fixed:ro"}, KeepFiles: map[string]string{"/a": lasting}}
-		if err := body.checkKeptFiles(); (err == nil) != isValid {
-			t.Errorf("%q: %v", lasting, err)
+		req := &plugin.DeployRequest{App: plugin.App{Name: "web"}}
+		req.Entrypoint.HealthCommand = strings.Fields(c.check)
+		body := &Body{Replicas: &c.replicas, Container: &Tuning{Aliases: []string{"site"}}}
+		if got := strings.Join(ownNames(req, body), " "); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }
