@@ -87,7 +87,7 @@ func deployContainers(
 	if err != nil {
 		return nil, err
 	}
-	if err := t.linkFiles(ctx, e, image, storageRequest(req, body).LinkedFiles()); err != nil {
+	if err := t.linkFiles(ctx, e, image, body.spec().LinkedFiles(req)); err != nil {
 		return nil, err
 	}
 	t.host.LogConfig = engine.LogLimits(settings)

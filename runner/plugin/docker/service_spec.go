@@ -35,7 +35,7 @@ func newServiceSpec(
 	}
 	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
 	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
-	if len(storageRequest(req, body).LinkedFiles()) > 0 {
+	if len(body.spec().LinkedFiles(req)) > 0 {
 		task.Mounts = append(task.Mounts, engine.FilesMount())
 	}
 	labels := maps.Clone(l.labels)

@@ -25,7 +25,7 @@ func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	if req.Prepared != nil {
 		return shareArtifact(ctx, req, req.Prepared)
 	}
-	needsLinks := len(storageRequest(req, body).LinkedFiles()) > 0
+	needsLinks := len(body.spec().LinkedFiles(req)) > 0
 	if needsLinks || body.spec().NeedsBaking() || len(req.Artifact.Chosen().Paths) > 0 {
 		var shared swarmImage
 		err := storage.Bake(ctx, e, storageRequest(req, body), func(baked *engine.Image) (err error) {

@@ -261,7 +261,7 @@ func Bake(ctx context.Context, e *engine.Engine, req Request, share func(*engine
 	name := "waypoint-files:" + strings.ToLower(req.ID)
 	err = withContainer(ctx, e, base, nil, func(id string) error {
 		write := func(w *tar.Writer) error {
-			if err := writeLinks(w, req.LinkedFiles()); err != nil {
+			if err := writeLinks(w, req.Spec.LinkedFiles(&req.DeployRequest)); err != nil {
 				return err
 			}
 			if chosen := req.Artifact.Chosen(); len(chosen.Paths) > 0 {

@@ -11,19 +11,20 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/runner/engine"
+	"waypoint/runner/plugin"
 )
 
 // The entrypoint cannot write configuration files to a read-only root file system, and their secrets must stay out of
 // images. So the image gets a link for each file, which leads into engine.FilesMount.
 
 // LinkedFiles returns the paths of the configuration files that need a link.
-func (r Request) LinkedFiles() []string {
-	if !r.Spec.ReadOnly || r.Entrypoint.Binary == nil {
+func (s Spec) LinkedFiles(req *plugin.DeployRequest) []string {
+	if !s.ReadOnly || req.Entrypoint.Binary == nil {
 		return nil
 	}
-	mounts, _ := r.Spec.Mounts(r.App) // The mounts have been checked with the body.
+	mounts, _ := s.Mounts(req.App) // The mounts have been checked with the body.
 	mounts = append(mounts, mount.Mount{Target: "/dev"})
-	return slices.DeleteFunc(slices.Clone(r.Entrypoint.Files), func(file string) bool {
+	return slices.DeleteFunc(slices.Clone(req.Entrypoint.Files), func(file string) bool {
 		return slices.ContainsFunc(mounts, func(m mount.Mount) bool { return isWithin(m.Target, file) })
 	})
 }
