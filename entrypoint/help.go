@@ -43,6 +43,7 @@ func variables() []variable {
 		{EnvNetwork, "the Docker network and subnet in which the names of apps are corrected in /etc/hosts", "none", "waypoint-shop-default,172.18.0.0/16"},
 		{EnvOwnNames, "names that lead to this container in its /etc/hosts, separated by spaces", "none", "web"},
 		{EnvGrantedFiles, "configuration files that root gives to this user with \"waypoint-entrypoint --own-hosts\", one in a line", "none", "/etc/app.conf"},
+		{EnvKeptFiles, "in each line a configuration file, a tab, and the path in a volume that keeps the changes of COMMAND", "none", "/etc/app.conf\t/data/app.conf"},
 		{EnvRelay, "a directory with the sockets of \"waypoint-entrypoint --relay DIR SERVER...\", through which to reach the servers", "none", "/run/relay"},
 		{EnvServersFile, "a file with more servers, one in a line, which is read before each try to connect", "none", "/run/servers.txt"},
 		{EnvSockets, "a mounted directory with the sockets of this machine's servers, which then need no tunnel", "none", "/run/servers"},
