@@ -32,7 +32,9 @@ func (s *Service) connectJob(stream serverStream, id string) error {
 	}
 	info := call.From(stream.Context())
 	fromNode := info.Caller == policypb.Caller_CALLER_NODE
-	tx = tx.For(access.Everything())
+	if fromNode {
+		tx = tx.For(access.Everything())
+	}
 	job := tx.Job(id)
 	if job == nil {
 		return errs.New(errs.NotFound, "there is no job %q", id)
@@ -49,7 +51,7 @@ func (s *Service) connectJob(stream serverStream, id string) error {
 		info.Note("path", spec.GetFiles().GetPath())
 		info.Note("writes", spec.GetFiles().Writes())
 	}
-	runner := tx.Runner(job.GetRunnerId())
+	runner := tx.For(access.Everything()).Runner(job.GetRunnerId())
 	switch {
 	case !spec.ServesFiles() || job.GetState() != jobpb.State_STATE_RUNNING:
 		return errs.New(errs.Conflict, "job %s serves no files now", id)
