@@ -66,7 +66,7 @@ func TestTokensAsEditorsSaveThem(t *testing.T) {
 		w.Stdin = strings.NewReader(raw)
 		piped, _ := readToken(w.Env)
 		if err != nil || target.Token != "wp1_abc" || target.CA != "sha256:1" || piped != "wp1_abc" {
-			t.Errorf("%s: %q, %q, %v", form, target, piped, err)
+			t.Errorf("%s: %+v, %q, %v", form, target, piped, err)
 		}
 	}
 }
