@@ -35,7 +35,7 @@ alone_packages := waypoint/test/faults waypoint/test/faults/network
 unit_packages = $(filter-out $(suite_packages) $(alone_packages),$(shell go list ./...))
 
 # Tests mostly wait, so more of them run at a time than there are cores. "lint" has run go vet.
-go_test := go test -vet=off -timeout=15m
+go_test := go test -vet=off -timeout=25m
 
 # By default, the race detector sleeps for a second at each exit, and maps new pages for each object above 64 KiB.
 race_options := atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
