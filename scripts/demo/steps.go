@@ -186,14 +186,14 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 		return err
 	})
 	defer writes.Stop()
-	if err := writes.Await(ctx, 20, 30*time.Second); err != nil {
+	if err := writes.Await(ctx, 20, time.Minute); err != nil {
 		return nil, err
 	}
 	d.logs.Forget()
 	if err := disturb(); err != nil {
 		return nil, err
 	}
-	if err := writes.Await(ctx, 30, 30*time.Second); err != nil {
+	if err := writes.Await(ctx, 30, time.Minute); err != nil {
 		return nil, fmt.Errorf("writes stopped: %w", err)
 	}
 	if err := d.showLines(ctx, 6, ""); err != nil {
