@@ -129,7 +129,7 @@ func typeWords(expr ast.Expr) string {
 		return "any type"
 	case *ast.Ident:
 		switch typ.Name {
-		case "int", "int32", "int64", "uint", "uint32", "uint64", "float64":
+		case "int", "int32", "int64", "uint", "uint16", "uint32", "uint64", "float64":
 			return "number"
 		}
 		return typ.Name
