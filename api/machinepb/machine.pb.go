@@ -621,6 +621,13 @@ type Facts struct {
 	SshPorts []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
 	// addrs are the sorted IP addresses of the machine's interfaces, except for loopback, link-local and Docker's.
 	Addrs []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
+	// routes are the sorted IPv4 networks to which the machine has other routes than default ones, such as "10.0.1.0/24".
+	Routes []string `protobuf:"bytes,670,rep,name=routes,proto3" json:"routes,omitempty"`
+	// hidden_subnets are the sorted subnets of the swarm that the machine's containers are in, and that overlap its routes.
+	HiddenSubnets []string `protobuf:"bytes,671,rep,name=hidden_subnets,json=hiddenSubnets,proto3" json:"hidden_subnets,omitempty"`
+	// blocked_nodes are the sorted host names of the swarm's nodes that are ready, but take no connection from this
+	// machine. Only a manager reports them.
+	BlockedNodes []string `protobuf:"bytes,672,rep,name=blocked_nodes,json=blockedNodes,proto3" json:"blocked_nodes,omitempty"`
 	// confines is true while the firewall has the rules for confined containers.
 	Confines bool `protobuf:"varint,57,opt,name=confines,proto3" json:"confines,omitempty"`
 	// keeps_offline is true while the firewall takes new containers for offline ones.
@@ -792,6 +799,27 @@ func (x *Facts) GetSshPorts() []uint32 {
 func (x *Facts) GetAddrs() []string {
 	if x != nil {
 		return x.Addrs
+	}
+	return nil
+}
+
+func (x *Facts) GetRoutes() []string {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *Facts) GetHiddenSubnets() []string {
+	if x != nil {
+		return x.HiddenSubnets
+	}
+	return nil
+}
+
+func (x *Facts) GetBlockedNodes() []string {
+	if x != nil {
+		return x.BlockedNodes
 	}
 	return nil
 }
@@ -3055,7 +3083,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
 	"\x04lost\x18\x0f \x01(\bR\x04lost\x120\n" +
-	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xed\x06\n" +
+	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xe6\a\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -3080,7 +3108,10 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\vcpu_percent\x18\x11 \x01(\rH\x00R\n" +
 	"cpuPercent\x88\x01\x01\x12!\n" +
 	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\x12\x1a\n" +
-	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrs\x12\x1a\n" +
+	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrs\x12\x1d\n" +
+	"\x06routes\x18\x9e\x05 \x03(\tB\x04\x80\xe1\x18@R\x06routes\x12,\n" +
+	"\x0ehidden_subnets\x18\x9f\x05 \x03(\tB\x04\x80\xe1\x18@R\rhiddenSubnets\x12*\n" +
+	"\rblocked_nodes\x18\xa0\x05 \x03(\tB\x04\x80\xe1\x18@R\fblockedNodes\x12\x1a\n" +
 	"\bconfines\x189 \x01(\bR\bconfines\x12$\n" +
 	"\rkeeps_offline\x18\x8a\x05 \x01(\bR\fkeepsOffline\x12>\n" +
 	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +

@@ -544,12 +544,14 @@ func (x *GetSwarmRequest) GetFence() *deploymentpb.Fence {
 }
 
 type GetSwarmResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Swarm         *Swarm                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`                                // unset: there is none yet
-	Servers       uint32                 `protobuf:"varint,2,opt,name=servers,proto3" json:"servers,omitempty"`                           // members of the cluster
-	Managers      []string               `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`                          // hosts of the connected runners whose engines manage the swarm
-	Labels        []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`                              // of the machines that have some
-	ServerAddrs   []string               `protobuf:"bytes,5,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"` // of all members, sorted; nodes before release 0.4 send none
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Swarm       *Swarm                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`                                // unset: there is none yet
+	Servers     uint32                 `protobuf:"varint,2,opt,name=servers,proto3" json:"servers,omitempty"`                           // members of the cluster
+	Managers    []string               `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`                          // hosts of the connected runners whose engines manage the swarm
+	Labels      []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`                              // of the machines that have some
+	ServerAddrs []string               `protobuf:"bytes,5,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"` // of all members, sorted; nodes before release 0.4 send none
+	// routes are the IPv4 networks to which any machine has a route. A new swarm stays away from them. Only a job gets them.
+	Routes        []string `protobuf:"bytes,20,rep,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +617,13 @@ func (x *GetSwarmResponse) GetLabels() []*machinepb.Labels {
 func (x *GetSwarmResponse) GetServerAddrs() []string {
 	if x != nil {
 		return x.ServerAddrs
+	}
+	return nil
+}
+
+func (x *GetSwarmResponse) GetRoutes() []string {
+	if x != nil {
+		return x.Routes
 	}
 	return nil
 }
@@ -2686,13 +2695,14 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"join_token\x18\x03 \x01(\tR\tjoinToken\x12,\n" +
 	"\x0fjoin_token_hash\x18\x04 \x01(\fB\x04\xf8\xe0\x18@R\rjoinTokenHash\"C\n" +
 	"\x0fGetSwarmRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xcb\x01\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xe3\x01\n" +
 	"\x10GetSwarmResponse\x12,\n" +
 	"\x05swarm\x18\x01 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\x12\x18\n" +
 	"\aservers\x18\x02 \x01(\rR\aservers\x12\x1a\n" +
 	"\bmanagers\x18\x03 \x03(\tR\bmanagers\x120\n" +
 	"\x06labels\x18\x04 \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x12!\n" +
-	"\fserver_addrs\x18\x05 \x03(\tR\vserverAddrs\"q\n" +
+	"\fserver_addrs\x18\x05 \x03(\tR\vserverAddrs\x12\x16\n" +
+	"\x06routes\x18\x14 \x03(\tR\x06routes\"q\n" +
 	"\x0fSetSwarmRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12,\n" +
 	"\x05swarm\x18\x02 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\"\x12\n" +
