@@ -88,6 +88,77 @@ func (CheckpointRequest_Step) EnumDescriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7, 0}
 }
 
+// Step lists the steps in their order.
+type TrialRequest_Step int32
+
+const (
+	TrialRequest_STEP_UNSPECIFIED TrialRequest_Step = 0
+	TrialRequest_STEP_BEGIN       TrialRequest_Step = 1 // Wait for any other trial.
+	TrialRequest_STEP_PORTS       TrialRequest_Step = 2 // Connect to the targets.
+	TrialRequest_STEP_WRITE       TrialRequest_Step = 3 // Write to a scratch volume, and take a round.
+	TrialRequest_STEP_COPY        TrialRequest_Step = 4 // Store the round of the target, and read it.
+	TrialRequest_STEP_BUILD       TrialRequest_Step = 5 // Build an image.
+	TrialRequest_STEP_NETWORK     TrialRequest_Step = 6 // Create the overlay network. One manager of the swarm does that.
+	TrialRequest_STEP_RUN         TrialRequest_Step = 7 // Start a container, which is in that network if there are targets.
+	TrialRequest_STEP_REACH       TrialRequest_Step = 8 // Let it exchange packets with the containers of the targets.
+	TrialRequest_STEP_END         TrialRequest_Step = 9 // Remove all of this.
+)
+
+// Enum value maps for TrialRequest_Step.
+var (
+	TrialRequest_Step_name = map[int32]string{
+		0: "STEP_UNSPECIFIED",
+		1: "STEP_BEGIN",
+		2: "STEP_PORTS",
+		3: "STEP_WRITE",
+		4: "STEP_COPY",
+		5: "STEP_BUILD",
+		6: "STEP_NETWORK",
+		7: "STEP_RUN",
+		8: "STEP_REACH",
+		9: "STEP_END",
+	}
+	TrialRequest_Step_value = map[string]int32{
+		"STEP_UNSPECIFIED": 0,
+		"STEP_BEGIN":       1,
+		"STEP_PORTS":       2,
+		"STEP_WRITE":       3,
+		"STEP_COPY":        4,
+		"STEP_BUILD":       5,
+		"STEP_NETWORK":     6,
+		"STEP_RUN":         7,
+		"STEP_REACH":       8,
+		"STEP_END":         9,
+	}
+)
+
+func (x TrialRequest_Step) Enum() *TrialRequest_Step {
+	p := new(TrialRequest_Step)
+	*p = x
+	return p
+}
+
+func (x TrialRequest_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TrialRequest_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[1].Descriptor()
+}
+
+func (TrialRequest_Step) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[1]
+}
+
+func (x TrialRequest_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TrialRequest_Step.Descriptor instead.
+func (TrialRequest_Step) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9, 0}
+}
+
 // Ref names a volume, and the generation in which the caller acts.
 type Ref struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -623,6 +694,263 @@ func (x *CheckpointResponse) GetVoid() string {
 	return ""
 }
 
+// TrialRequest asks for the next step of a trial. What a step does is fixed in the machine service.
+type TrialRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  TrialRequest_Step      `protobuf:"varint,1,opt,name=step,proto3,enum=machinelink.TrialRequest_Step" json:"step,omitempty"`
+	// id is the ULID of the trial.
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Targets       []*TrialRequest_Target `protobuf:"bytes,3,rep,name=targets,proto3" json:"targets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialRequest) Reset() {
+	*x = TrialRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialRequest) ProtoMessage() {}
+
+func (x *TrialRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
+func (*TrialRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TrialRequest) GetStep() TrialRequest_Step {
+	if x != nil {
+		return x.Step
+	}
+	return TrialRequest_STEP_UNSPECIFIED
+}
+
+func (x *TrialRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *TrialRequest) GetTargets() []*TrialRequest_Target {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+type TrialResponse struct {
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Failures      []*TrialResponse_Failure `protobuf:"bytes,1,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialResponse) Reset() {
+	*x = TrialResponse{}
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialResponse) ProtoMessage() {}
+
+func (x *TrialResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
+func (*TrialResponse) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *TrialResponse) GetFailures() []*TrialResponse_Failure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+type TrialRoundRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialRoundRequest) Reset() {
+	*x = TrialRoundRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialRoundRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialRoundRequest) ProtoMessage() {}
+
+func (x *TrialRoundRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialRoundRequest.ProtoReflect.Descriptor instead.
+func (*TrialRoundRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11}
+}
+
+type TrialRequest_Target struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	// addr is only for STEP_PORTS. It is an IP address of a machine with a TCP port.
+	Addr          string `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialRequest_Target) Reset() {
+	*x = TrialRequest_Target{}
+	mi := &file_api_linkpb_link_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialRequest_Target) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialRequest_Target) ProtoMessage() {}
+
+func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialRequest_Target.ProtoReflect.Descriptor instead.
+func (*TrialRequest_Target) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9, 0}
+}
+
+func (x *TrialRequest_Target) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *TrialRequest_Target) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+type TrialResponse_Failure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// peer is set if the fault may as well be that of this other machine.
+	Peer string `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// only_large is true if small packets arrive.
+	OnlyLarge     bool `protobuf:"varint,3,opt,name=only_large,json=onlyLarge,proto3" json:"only_large,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialResponse_Failure) Reset() {
+	*x = TrialResponse_Failure{}
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialResponse_Failure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialResponse_Failure) ProtoMessage() {}
+
+func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialResponse_Failure.ProtoReflect.Descriptor instead.
+func (*TrialResponse_Failure) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *TrialResponse_Failure) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *TrialResponse_Failure) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *TrialResponse_Failure) GetOnlyLarge() bool {
+	if x != nil {
+		return x.OnlyLarge
+	}
+	return false
+}
+
 var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
@@ -675,14 +1003,48 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x04void\x18\x02 \x01(\tR\x04void\x1aQ\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x012\xda\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x01\"\xf2\x02\n" +
+	"\fTrialRequest\x122\n" +
+	"\x04step\x18\x01 \x01(\x0e2\x1e.machinelink.TrialRequest.StepR\x04step\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12:\n" +
+	"\atargets\x18\x03 \x03(\v2 .machinelink.TrialRequest.TargetR\atargets\x1a6\n" +
+	"\x06Target\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\tR\amachine\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\"\xa9\x01\n" +
+	"\x04Step\x12\x14\n" +
+	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"STEP_BEGIN\x10\x01\x12\x0e\n" +
+	"\n" +
+	"STEP_PORTS\x10\x02\x12\x0e\n" +
+	"\n" +
+	"STEP_WRITE\x10\x03\x12\r\n" +
+	"\tSTEP_COPY\x10\x04\x12\x0e\n" +
+	"\n" +
+	"STEP_BUILD\x10\x05\x12\x10\n" +
+	"\fSTEP_NETWORK\x10\x06\x12\f\n" +
+	"\bSTEP_RUN\x10\a\x12\x0e\n" +
+	"\n" +
+	"STEP_REACH\x10\b\x12\f\n" +
+	"\bSTEP_END\x10\t\"\xa1\x01\n" +
+	"\rTrialResponse\x12>\n" +
+	"\bfailures\x18\x01 \x03(\v2\".machinelink.TrialResponse.FailureR\bfailures\x1aP\n" +
+	"\aFailure\x12\x12\n" +
+	"\x04peer\x18\x01 \x01(\tR\x04peer\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
+	"\n" +
+	"only_large\x18\x03 \x01(\bR\tonlyLarge\"\x13\n" +
+	"\x11TrialRoundRequest2\xe0\x03\n" +
 	"\vLinkService\x127\n" +
 	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
 	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x12F\n" +
 	"\aCompare\x12\x1b.machinelink.CompareRequest\x1a\x1c.machinelink.CompareResponse(\x01\x129\n" +
 	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponse\x12Q\n" +
 	"\n" +
-	"Checkpoint\x12\x1e.machinelink.CheckpointRequest\x1a\x1f.machinelink.CheckpointResponse(\x010\x01B\x15Z\x13waypoint/api/linkpbb\x06proto3"
+	"Checkpoint\x12\x1e.machinelink.CheckpointRequest\x1a\x1f.machinelink.CheckpointResponse(\x010\x01\x12B\n" +
+	"\x05Trial\x12\x19.machinelink.TrialRequest\x1a\x1a.machinelink.TrialResponse(\x010\x01\x12@\n" +
+	"\n" +
+	"TrialRound\x12\x1e.machinelink.TrialRoundRequest\x1a\x12.machinelink.PieceB\x15Z\x13waypoint/api/linkpbb\x06proto3"
 
 var (
 	file_api_linkpb_link_proto_rawDescOnce sync.Once
@@ -696,52 +1058,65 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_api_linkpb_link_proto_rawDescData
 }
 
-var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_api_linkpb_link_proto_goTypes = []any{
-	(CheckpointRequest_Step)(0), // 0: machinelink.CheckpointRequest.Step
-	(*Ref)(nil),                 // 1: machinelink.Ref
-	(*Piece)(nil),               // 2: machinelink.Piece
-	(*Header)(nil),              // 3: machinelink.Header
-	(*RoundsResponse)(nil),      // 4: machinelink.RoundsResponse
-	(*ConfirmResponse)(nil),     // 5: machinelink.ConfirmResponse
-	(*CompareRequest)(nil),      // 6: machinelink.CompareRequest
-	(*CompareResponse)(nil),     // 7: machinelink.CompareResponse
-	(*CheckpointRequest)(nil),   // 8: machinelink.CheckpointRequest
-	(*CheckpointResponse)(nil),  // 9: machinelink.CheckpointResponse
-	nil,                         // 10: machinelink.CheckpointResponse.RoundsEntry
-	(*copiespb.Round)(nil),      // 11: waypoint.copies.Round
+	(CheckpointRequest_Step)(0),   // 0: machinelink.CheckpointRequest.Step
+	(TrialRequest_Step)(0),        // 1: machinelink.TrialRequest.Step
+	(*Ref)(nil),                   // 2: machinelink.Ref
+	(*Piece)(nil),                 // 3: machinelink.Piece
+	(*Header)(nil),                // 4: machinelink.Header
+	(*RoundsResponse)(nil),        // 5: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil),       // 6: machinelink.ConfirmResponse
+	(*CompareRequest)(nil),        // 7: machinelink.CompareRequest
+	(*CompareResponse)(nil),       // 8: machinelink.CompareResponse
+	(*CheckpointRequest)(nil),     // 9: machinelink.CheckpointRequest
+	(*CheckpointResponse)(nil),    // 10: machinelink.CheckpointResponse
+	(*TrialRequest)(nil),          // 11: machinelink.TrialRequest
+	(*TrialResponse)(nil),         // 12: machinelink.TrialResponse
+	(*TrialRoundRequest)(nil),     // 13: machinelink.TrialRoundRequest
+	nil,                           // 14: machinelink.CheckpointResponse.RoundsEntry
+	(*TrialRequest_Target)(nil),   // 15: machinelink.TrialRequest.Target
+	(*TrialResponse_Failure)(nil), // 16: machinelink.TrialResponse.Failure
+	(*copiespb.Round)(nil),        // 17: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	11, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	11, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
-	3,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
-	1,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	11, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	11, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	11, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	11, // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	1,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	11, // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	17, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	17, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	4,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
+	2,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
+	17, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	17, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	17, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	17, // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	2,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	17, // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
 	0,  // 10: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
-	1,  // 11: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
-	10, // 12: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
-	11, // 13: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
-	1,  // 14: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	2,  // 15: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	6,  // 16: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	1,  // 17: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	8,  // 18: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
-	4,  // 19: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	4,  // 20: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	7,  // 21: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	5,  // 22: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	9,  // 23: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	2,  // 11: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
+	14, // 12: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	1,  // 13: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
+	15, // 14: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
+	16, // 15: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
+	17, // 16: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	2,  // 17: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	3,  // 18: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	7,  // 19: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	2,  // 20: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	9,  // 21: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	11, // 22: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
+	13, // 23: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
+	5,  // 24: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	5,  // 25: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	8,  // 26: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	6,  // 27: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	10, // 28: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	12, // 29: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
+	3,  // 30: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
+	24, // [24:31] is the sub-list for method output_type
+	17, // [17:24] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -754,8 +1129,8 @@ func file_api_linkpb_link_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   10,
+			NumEnums:      2,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

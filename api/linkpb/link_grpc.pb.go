@@ -28,6 +28,8 @@ const (
 	LinkService_Compare_FullMethodName    = "/machinelink.LinkService/Compare"
 	LinkService_Confirm_FullMethodName    = "/machinelink.LinkService/Confirm"
 	LinkService_Checkpoint_FullMethodName = "/machinelink.LinkService/Checkpoint"
+	LinkService_Trial_FullMethodName      = "/machinelink.LinkService/Trial"
+	LinkService_TrialRound_FullMethodName = "/machinelink.LinkService/TrialRound"
 )
 
 // LinkServiceClient is the client API for LinkService service.
@@ -46,6 +48,10 @@ type LinkServiceClient interface {
 	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
 	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
 	Checkpoint(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse], error)
+	// Trial is for servers. The machine removes what it has made when the call ends. Release 0.3 lacks the method.
+	Trial(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TrialRequest, TrialResponse], error)
+	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
+	TrialRound(ctx context.Context, in *TrialRoundRequest, opts ...grpc.CallOption) (*Piece, error)
 }
 
 type linkServiceClient struct {
@@ -115,6 +121,29 @@ func (c *linkServiceClient) Checkpoint(ctx context.Context, opts ...grpc.CallOpt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_CheckpointClient = grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse]
 
+func (c *linkServiceClient) Trial(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TrialRequest, TrialResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[3], LinkService_Trial_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TrialRequest, TrialResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_TrialClient = grpc.BidiStreamingClient[TrialRequest, TrialResponse]
+
+func (c *linkServiceClient) TrialRound(ctx context.Context, in *TrialRoundRequest, opts ...grpc.CallOption) (*Piece, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Piece)
+	err := c.cc.Invoke(ctx, LinkService_TrialRound_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LinkServiceServer is the server API for LinkService service.
 // All implementations must embed UnimplementedLinkServiceServer
 // for forward compatibility.
@@ -131,6 +160,10 @@ type LinkServiceServer interface {
 	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
 	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
 	Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error
+	// Trial is for servers. The machine removes what it has made when the call ends. Release 0.3 lacks the method.
+	Trial(grpc.BidiStreamingServer[TrialRequest, TrialResponse]) error
+	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
+	TrialRound(context.Context, *TrialRoundRequest) (*Piece, error)
 	mustEmbedUnimplementedLinkServiceServer()
 }
 
@@ -155,6 +188,12 @@ func (UnimplementedLinkServiceServer) Confirm(context.Context, *Ref) (*ConfirmRe
 }
 func (UnimplementedLinkServiceServer) Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error {
 	return status.Error(codes.Unimplemented, "method Checkpoint not implemented")
+}
+func (UnimplementedLinkServiceServer) Trial(grpc.BidiStreamingServer[TrialRequest, TrialResponse]) error {
+	return status.Error(codes.Unimplemented, "method Trial not implemented")
+}
+func (UnimplementedLinkServiceServer) TrialRound(context.Context, *TrialRoundRequest) (*Piece, error) {
+	return nil, status.Error(codes.Unimplemented, "method TrialRound not implemented")
 }
 func (UnimplementedLinkServiceServer) mustEmbedUnimplementedLinkServiceServer() {}
 func (UnimplementedLinkServiceServer) testEmbeddedByValue()                     {}
@@ -234,6 +273,31 @@ func _LinkService_Checkpoint_Handler(srv interface{}, stream grpc.ServerStream) 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_CheckpointServer = grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]
 
+func _LinkService_Trial_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(LinkServiceServer).Trial(&grpc.GenericServerStream[TrialRequest, TrialResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_TrialServer = grpc.BidiStreamingServer[TrialRequest, TrialResponse]
+
+func _LinkService_TrialRound_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrialRoundRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LinkServiceServer).TrialRound(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LinkService_TrialRound_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LinkServiceServer).TrialRound(ctx, req.(*TrialRoundRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LinkService_ServiceDesc is the grpc.ServiceDesc for LinkService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -248,6 +312,10 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Confirm",
 			Handler:    _LinkService_Confirm_Handler,
+		},
+		{
+			MethodName: "TrialRound",
+			Handler:    _LinkService_TrialRound_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -264,6 +332,12 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Checkpoint",
 			Handler:       _LinkService_Checkpoint_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Trial",
+			Handler:       _LinkService_Trial_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -2499,6 +2499,248 @@ func (x *CheckResponse) GetSurvives() bool {
 	return false
 }
 
+type TrialRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// required names machines that are tried even if they seem to be down.
+	Required      []string `protobuf:"bytes,1,rep,name=required,proto3" json:"required,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialRequest) Reset() {
+	*x = TrialRequest{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialRequest) ProtoMessage() {}
+
+func (x *TrialRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
+func (*TrialRequest) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *TrialRequest) GetRequired() []string {
+	if x != nil {
+		return x.Required
+	}
+	return nil
+}
+
+// TrialResponse has one of its fields. The last response has the result.
+type TrialResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// progress says for display which step begins.
+	Progress      string       `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
+	Result        *TrialResult `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialResponse) Reset() {
+	*x = TrialResponse{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialResponse) ProtoMessage() {}
+
+func (x *TrialResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
+func (*TrialResponse) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *TrialResponse) GetProgress() string {
+	if x != nil {
+		return x.Progress
+	}
+	return ""
+}
+
+func (x *TrialResponse) GetResult() *TrialResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+// TrialResult says whether the machines have done what apps need of them.
+type TrialResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// passed is true if there are no failures.
+	Passed bool `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
+	// tried has the sorted names of the machines that have taken part.
+	Tried    []string        `protobuf:"bytes,2,rep,name=tried,proto3" json:"tried,omitempty"`
+	Failures []*TrialFinding `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	// skipped says what was not tried, and why.
+	Skipped       []*TrialFinding `protobuf:"bytes,4,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialResult) Reset() {
+	*x = TrialResult{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialResult) ProtoMessage() {}
+
+func (x *TrialResult) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialResult.ProtoReflect.Descriptor instead.
+func (*TrialResult) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *TrialResult) GetPassed() bool {
+	if x != nil {
+		return x.Passed
+	}
+	return false
+}
+
+func (x *TrialResult) GetTried() []string {
+	if x != nil {
+		return x.Tried
+	}
+	return nil
+}
+
+func (x *TrialResult) GetFailures() []*TrialFinding {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *TrialResult) GetSkipped() []*TrialFinding {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+// TrialFinding is a step of a trial that a machine has failed or skipped.
+type TrialFinding struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	// step is "begin", "ports", "write", "copy", "build", "network", "run", "reach" or "end".
+	Step string `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// remedy is set for a failure.
+	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialFinding) Reset() {
+	*x = TrialFinding{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialFinding) ProtoMessage() {}
+
+func (x *TrialFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialFinding.ProtoReflect.Descriptor instead.
+func (*TrialFinding) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *TrialFinding) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *TrialFinding) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *TrialFinding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *TrialFinding) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 type DrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is ignored for a machine service, which can drain only its own machine, for REASON_SHUTDOWN.
@@ -2513,7 +2755,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2767,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2780,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -2571,7 +2813,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2825,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2838,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -2615,7 +2857,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2869,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2882,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -2659,7 +2901,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2913,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2926,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -2703,7 +2945,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2957,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2970,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -2746,7 +2988,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +3000,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +3013,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
 }
 
 type WatchRequest struct {
@@ -2782,7 +3024,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +3036,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +3049,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -2842,7 +3084,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +3096,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +3109,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -2981,7 +3223,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3235,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3248,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Peer) GetName() string {
@@ -3285,7 +3527,22 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\x12\x12\n" +
 	"\x04safe\x18\x03 \x01(\bR\x04safe\x12\x18\n" +
 	"\asummary\x18\x04 \x01(\tR\asummary\x12\x1a\n" +
-	"\bsurvives\x18\x05 \x01(\bR\bsurvives\"p\n" +
+	"\bsurvives\x18\x05 \x01(\bR\bsurvives\"1\n" +
+	"\fTrialRequest\x12!\n" +
+	"\brequired\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\x02R\brequired\"b\n" +
+	"\rTrialResponse\x12\x1a\n" +
+	"\bprogress\x18\x01 \x01(\tR\bprogress\x125\n" +
+	"\x06result\x18\x02 \x01(\v2\x1d.waypoint.machine.TrialResultR\x06result\"\xb1\x01\n" +
+	"\vTrialResult\x12\x16\n" +
+	"\x06passed\x18\x01 \x01(\bR\x06passed\x12\x14\n" +
+	"\x05tried\x18\x02 \x03(\tR\x05tried\x12:\n" +
+	"\bfailures\x18\x03 \x03(\v2\x1e.waypoint.machine.TrialFindingR\bfailures\x128\n" +
+	"\askipped\x18\x04 \x03(\v2\x1e.waypoint.machine.TrialFindingR\askipped\"h\n" +
+	"\fTrialFinding\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\tR\amachine\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"p\n" +
 	"\fDrainRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x12\x14\n" +
@@ -3326,7 +3583,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
-	"\fNETWORK_MESH\x10\x022\x8b\b\n" +
+	"\fNETWORK_MESH\x10\x022\xe4\b\n" +
 	"\x0eMachineService\x12i\n" +
 	"\vGetSettings\x12$.waypoint.machine.GetSettingsRequest\x1a%.waypoint.machine.GetSettingsResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12g\n" +
@@ -3341,7 +3598,9 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x04List\x12\x1d.waypoint.machine.ListRequest\x1a\x1e.waypoint.machine.ListResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12W\n" +
 	"\x05Check\x12\x1e.waypoint.machine.CheckRequest\x1a\x1f.waypoint.machine.CheckResponse\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x01\x12V\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12W\n" +
+	"\x05Trial\x12\x1e.waypoint.machine.TrialRequest\x1a\x1f.waypoint.machine.TrialResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x050\x01\x12V\n" +
 	"\x05Drain\x12\x1e.waypoint.machine.DrainRequest\x1a\x1f.waypoint.machine.DrainResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\a\x10\x02(\b\x12X\n" +
 	"\x06Resume\x12\x1f.waypoint.machine.ResumeRequest\x1a .waypoint.machine.ResumeResponse\"\v\xea\xe0\x18\a\n" +
@@ -3364,7 +3623,7 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Incident_Resource)(0),        // 1: waypoint.machine.Incident.Resource
@@ -3399,109 +3658,118 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*ListResponse)(nil),          // 30: waypoint.machine.ListResponse
 	(*CheckRequest)(nil),          // 31: waypoint.machine.CheckRequest
 	(*CheckResponse)(nil),         // 32: waypoint.machine.CheckResponse
-	(*DrainRequest)(nil),          // 33: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 34: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 35: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 36: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 37: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 38: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 39: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 40: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 41: waypoint.machine.Peer
-	nil,                           // 42: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 43: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 44: waypoint.machine.Status.LabelsEntry
-	nil,                           // 45: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 46: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 47: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 48: waypoint.copies.StoreFacts
-	(*apppb.Ref)(nil),             // 49: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 50: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 51: waypoint.deployment.Cause
-	(*copiespb.Volume)(nil),       // 52: waypoint.copies.Volume
+	(*TrialRequest)(nil),          // 33: waypoint.machine.TrialRequest
+	(*TrialResponse)(nil),         // 34: waypoint.machine.TrialResponse
+	(*TrialResult)(nil),           // 35: waypoint.machine.TrialResult
+	(*TrialFinding)(nil),          // 36: waypoint.machine.TrialFinding
+	(*DrainRequest)(nil),          // 37: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 38: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 39: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 40: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 41: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 42: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 43: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 44: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 45: waypoint.machine.Peer
+	nil,                           // 46: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 47: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 48: waypoint.machine.Status.LabelsEntry
+	nil,                           // 49: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 51: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 52: waypoint.copies.StoreFacts
+	(*apppb.Ref)(nil),             // 53: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 54: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 55: waypoint.deployment.Cause
+	(*copiespb.Volume)(nil),       // 56: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	46, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	50, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
 	12, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	46, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	46, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	46, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	47, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	48, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	50, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	50, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	50, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	51, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	52, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	10, // 8: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
 	9,  // 9: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	46, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	50, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
 	1,  // 11: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
 	2,  // 12: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	49, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	53, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
 	11, // 14: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
-	46, // 15: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	50, // 15: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
 	3,  // 16: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
 	4,  // 17: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	46, // 18: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	46, // 19: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	50, // 18: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	50, // 19: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 20: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
 	14, // 21: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	50, // 22: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	42, // 23: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	54, // 22: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	46, // 23: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
 	7,  // 24: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	43, // 25: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	47, // 25: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
 	16, // 26: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	44, // 27: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	49, // 28: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	48, // 27: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	53, // 28: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
 	5,  // 29: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
 	6,  // 30: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	49, // 31: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	53, // 31: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
 	17, // 32: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
 	13, // 33: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
 	0,  // 34: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
 	13, // 35: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
 	7,  // 36: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
 	7,  // 37: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	45, // 38: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	49, // 38: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
 	14, // 39: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
 	15, // 40: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
 	13, // 41: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
 	32, // 42: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	51, // 43: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	55, // 43: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
 	18, // 44: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
 	17, // 45: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	3,  // 46: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	7,  // 47: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 48: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 49: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	7,  // 50: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	13, // 51: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	41, // 52: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	52, // 53: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	19, // 54: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	21, // 55: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	23, // 56: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	25, // 57: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	27, // 58: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	29, // 59: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	31, // 60: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	33, // 61: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	35, // 62: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	37, // 63: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	39, // 64: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	20, // 65: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	22, // 66: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	24, // 67: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	26, // 68: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	28, // 69: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	30, // 70: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	32, // 71: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	34, // 72: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	36, // 73: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	38, // 74: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	40, // 75: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	65, // [65:76] is the sub-list for method output_type
-	54, // [54:65] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	35, // 46: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
+	36, // 47: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
+	36, // 48: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
+	3,  // 49: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	7,  // 50: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 51: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 52: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	7,  // 53: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	13, // 54: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	45, // 55: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	56, // 56: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	19, // 57: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	21, // 58: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	23, // 59: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	25, // 60: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	27, // 61: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	29, // 62: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	31, // 63: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	33, // 64: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
+	37, // 65: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	39, // 66: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	41, // 67: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	43, // 68: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	20, // 69: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	22, // 70: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	24, // 71: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	26, // 72: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	28, // 73: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	30, // 74: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	32, // 75: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	34, // 76: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	38, // 77: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	40, // 78: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	42, // 79: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	44, // 80: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	69, // [69:81] is the sub-list for method output_type
+	57, // [57:69] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -3517,7 +3785,7 @@ func file_api_machinepb_machine_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   39,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,7 @@ const (
 	MachineService_Label_FullMethodName       = "/waypoint.machine.MachineService/Label"
 	MachineService_List_FullMethodName        = "/waypoint.machine.MachineService/List"
 	MachineService_Check_FullMethodName       = "/waypoint.machine.MachineService/Check"
+	MachineService_Trial_FullMethodName       = "/waypoint.machine.MachineService/Trial"
 	MachineService_Drain_FullMethodName       = "/waypoint.machine.MachineService/Drain"
 	MachineService_Resume_FullMethodName      = "/waypoint.machine.MachineService/Resume"
 	MachineService_Report_FullMethodName      = "/waypoint.machine.MachineService/Report"
@@ -49,6 +50,9 @@ type MachineServiceClient interface {
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	// Check says for each machine what stops, and what is lost, if the machine goes off now.
 	Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error)
+	// Trial lets each machine build, run a container that reaches the others, copy a write, and call the others' ports.
+	// Release 0.3 lacks the method.
+	Trial(ctx context.Context, in *TrialRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TrialResponse], error)
 	// Drain starts a drain, and does not wait for it. It is refused while another machine has a drain.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	// Resume gives a drained machine its work back, and does not wait for that.
@@ -137,6 +141,25 @@ func (c *machineServiceClient) Check(ctx context.Context, in *CheckRequest, opts
 	return out, nil
 }
 
+func (c *machineServiceClient) Trial(ctx context.Context, in *TrialRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TrialResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MachineService_ServiceDesc.Streams[0], MachineService_Trial_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TrialRequest, TrialResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MachineService_TrialClient = grpc.ServerStreamingClient[TrialResponse]
+
 func (c *machineServiceClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DrainResponse)
@@ -169,7 +192,7 @@ func (c *machineServiceClient) Report(ctx context.Context, in *ReportRequest, op
 
 func (c *machineServiceClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &MachineService_ServiceDesc.Streams[0], MachineService_Watch_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &MachineService_ServiceDesc.Streams[1], MachineService_Watch_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -201,6 +224,9 @@ type MachineServiceServer interface {
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	// Check says for each machine what stops, and what is lost, if the machine goes off now.
 	Check(context.Context, *CheckRequest) (*CheckResponse, error)
+	// Trial lets each machine build, run a container that reaches the others, copy a write, and call the others' ports.
+	// Release 0.3 lacks the method.
+	Trial(*TrialRequest, grpc.ServerStreamingServer[TrialResponse]) error
 	// Drain starts a drain, and does not wait for it. It is refused while another machine has a drain.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	// Resume gives a drained machine its work back, and does not wait for that.
@@ -239,6 +265,9 @@ func (UnimplementedMachineServiceServer) List(context.Context, *ListRequest) (*L
 }
 func (UnimplementedMachineServiceServer) Check(context.Context, *CheckRequest) (*CheckResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
+}
+func (UnimplementedMachineServiceServer) Trial(*TrialRequest, grpc.ServerStreamingServer[TrialResponse]) error {
+	return status.Error(codes.Unimplemented, "method Trial not implemented")
 }
 func (UnimplementedMachineServiceServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
@@ -399,6 +428,17 @@ func _MachineService_Check_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MachineService_Trial_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TrialRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MachineServiceServer).Trial(m, &grpc.GenericServerStream[TrialRequest, TrialResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MachineService_TrialServer = grpc.ServerStreamingServer[TrialResponse]
+
 func _MachineService_Drain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DrainRequest)
 	if err := dec(in); err != nil {
@@ -513,6 +553,11 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Trial",
+			Handler:       _MachineService_Trial_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "Watch",
 			Handler:       _MachineService_Watch_Handler,
