@@ -77,7 +77,7 @@ func (x Authority_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Authority_State.Descriptor instead.
 func (Authority_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25, 0}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // Node is the membership record of a server node in the replicated state.
@@ -102,8 +102,9 @@ type Node struct {
 	DnsAddr     string                 `protobuf:"bytes,15,opt,name=dns_addr,json=dnsAddr,proto3" json:"dns_addr,omitempty"`               // host:port at which it answers for the cluster's domain; empty: it does not
 	PublicAddrs []string               `protobuf:"bytes,16,rep,name=public_addrs,json=publicAddrs,proto3" json:"public_addrs,omitempty"`   // IP addresses at which visitors reach it
 	// url_down_at is set while the other nodes get no answer from its URL service. They only ask
-	// while the cluster serves its zone. A restart unsets it.
+	// while the cluster serves its zone or has a DNS provider. A restart unsets it.
 	UrlDownAt     *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=url_down_at,json=urlDownAt,proto3" json:"url_down_at,omitempty"`
+	DnsProvider   *DNSProvider           `protobuf:"bytes,18,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"` // unset: it has none; since release 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +258,66 @@ func (x *Node) GetUrlDownAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Node) GetDnsProvider() *DNSProvider {
+	if x != nil {
+		return x.DnsProvider
+	}
+	return nil
+}
+
+// DNSProvider says where a node, while it leads, keeps the addresses of the servers that are up.
+type DNSProvider struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`   // "cloudflare", or the path of a program
+	Names         []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"` // sorted; such as "example.com" and "*.apps.example.com"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DNSProvider) Reset() {
+	*x = DNSProvider{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DNSProvider) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DNSProvider) ProtoMessage() {}
+
+func (x *DNSProvider) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DNSProvider.ProtoReflect.Descriptor instead.
+func (*DNSProvider) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DNSProvider) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DNSProvider) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // Member is what "operator members" shows of a node.
 type Member struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -266,18 +327,19 @@ type Member struct {
 	Leader   bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	Self     bool                   `protobuf:"varint,5,opt,name=self,proto3" json:"self,omitempty"` // the node that answers
 	// What only the node itself knows, if requested. All unset: it does not respond.
-	Archives      *ArchiveStatus `protobuf:"bytes,6,opt,name=archives,proto3" json:"archives,omitempty"`                              // unset: the node saves none
-	AppliedIndex  uint64         `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // of the Raft log
-	Instances     uint32         `protobuf:"varint,8,opt,name=instances,proto3" json:"instances,omitempty"`                           // connected to the node
-	Runners       uint32         `protobuf:"varint,9,opt,name=runners,proto3" json:"runners,omitempty"`                               // connected to the node
-	Logs          *LogStatus     `protobuf:"bytes,15,opt,name=logs,proto3" json:"logs,omitempty"`                                     // unset: the node has neither a history nor drains
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Archives       *ArchiveStatus `protobuf:"bytes,6,opt,name=archives,proto3" json:"archives,omitempty"`                                      // unset: the node saves none
+	AppliedIndex   uint64         `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`         // of the Raft log
+	Instances      uint32         `protobuf:"varint,8,opt,name=instances,proto3" json:"instances,omitempty"`                                   // connected to the node
+	Runners        uint32         `protobuf:"varint,9,opt,name=runners,proto3" json:"runners,omitempty"`                                       // connected to the node
+	Logs           *LogStatus     `protobuf:"bytes,15,opt,name=logs,proto3" json:"logs,omitempty"`                                             // unset: the node has neither a history nor drains
+	FailedDnsNames []string       `protobuf:"bytes,16,rep,name=failed_dns_names,json=failedDnsNames,proto3" json:"failed_dns_names,omitempty"` // the names that the node cannot keep at its DNS provider
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -289,7 +351,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -302,7 +364,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{1}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Member) GetNode() *Node {
@@ -375,6 +437,13 @@ func (x *Member) GetLogs() *LogStatus {
 	return nil
 }
 
+func (x *Member) GetFailedDnsNames() []string {
+	if x != nil {
+		return x.FailedDnsNames
+	}
+	return nil
+}
+
 // LogStatus describes what a node does with the log lines of apps.
 type LogStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -386,7 +455,7 @@ type LogStatus struct {
 
 func (x *LogStatus) Reset() {
 	*x = LogStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +467,7 @@ func (x *LogStatus) String() string {
 func (*LogStatus) ProtoMessage() {}
 
 func (x *LogStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +480,7 @@ func (x *LogStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogStatus.ProtoReflect.Descriptor instead.
 func (*LogStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{2}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LogStatus) GetHistory() *LogHistoryStatus {
@@ -442,7 +511,7 @@ type LogHistoryStatus struct {
 
 func (x *LogHistoryStatus) Reset() {
 	*x = LogHistoryStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +523,7 @@ func (x *LogHistoryStatus) String() string {
 func (*LogHistoryStatus) ProtoMessage() {}
 
 func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +536,7 @@ func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogHistoryStatus.ProtoReflect.Descriptor instead.
 func (*LogHistoryStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LogHistoryStatus) GetBytes() uint64 {
@@ -519,7 +588,7 @@ type LogDrainStatus struct {
 
 func (x *LogDrainStatus) Reset() {
 	*x = LogDrainStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +600,7 @@ func (x *LogDrainStatus) String() string {
 func (*LogDrainStatus) ProtoMessage() {}
 
 func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +613,7 @@ func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDrainStatus.ProtoReflect.Descriptor instead.
 func (*LogDrainStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LogDrainStatus) GetName() string {
@@ -597,7 +666,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +678,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +691,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ArchiveStatus) GetEvery() *durationpb.Duration {
@@ -662,7 +731,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +743,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +756,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MembersRequest) GetStatus() bool {
@@ -707,7 +776,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +788,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +801,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MembersResponse) GetMembers() []*Member {
@@ -764,7 +833,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +845,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +858,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Peer) GetId() string {
@@ -842,7 +911,7 @@ type RaftPeersRequest struct {
 
 func (x *RaftPeersRequest) Reset() {
 	*x = RaftPeersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +923,7 @@ func (x *RaftPeersRequest) String() string {
 func (*RaftPeersRequest) ProtoMessage() {}
 
 func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +936,7 @@ func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersRequest.ProtoReflect.Descriptor instead.
 func (*RaftPeersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 type RaftPeersResponse struct {
@@ -882,7 +951,7 @@ type RaftPeersResponse struct {
 
 func (x *RaftPeersResponse) Reset() {
 	*x = RaftPeersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +963,7 @@ func (x *RaftPeersResponse) String() string {
 func (*RaftPeersResponse) ProtoMessage() {}
 
 func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +976,7 @@ func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersResponse.ProtoReflect.Descriptor instead.
 func (*RaftPeersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftPeersResponse) GetPeers() []*Peer {
@@ -948,7 +1017,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1029,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1042,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateJoinTokenRequest) GetLifetime() *durationpb.Duration {
@@ -1001,7 +1070,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1082,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1095,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateJoinTokenResponse) GetText() string {
@@ -1064,7 +1133,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1145,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1158,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -1136,7 +1205,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1217,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1230,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1231,7 +1300,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1312,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1325,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1289,7 +1358,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1370,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1383,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -1332,7 +1401,7 @@ type ComponentsRequest struct {
 
 func (x *ComponentsRequest) Reset() {
 	*x = ComponentsRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1413,7 @@ func (x *ComponentsRequest) String() string {
 func (*ComponentsRequest) ProtoMessage() {}
 
 func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1426,7 @@ func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsRequest.ProtoReflect.Descriptor instead.
 func (*ComponentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 // ComponentsResponse lists the builds that the servers talk to.
@@ -1375,7 +1444,7 @@ type ComponentsResponse struct {
 
 func (x *ComponentsResponse) Reset() {
 	*x = ComponentsResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1456,7 @@ func (x *ComponentsResponse) String() string {
 func (*ComponentsResponse) ProtoMessage() {}
 
 func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1469,7 @@ func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsResponse.ProtoReflect.Descriptor instead.
 func (*ComponentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ComponentsResponse) GetMembers() []*Member {
@@ -1458,7 +1527,7 @@ type Runners struct {
 
 func (x *Runners) Reset() {
 	*x = Runners{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1539,7 @@ func (x *Runners) String() string {
 func (*Runners) ProtoMessage() {}
 
 func (x *Runners) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1552,7 @@ func (x *Runners) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runners.ProtoReflect.Descriptor instead.
 func (*Runners) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Runners) GetName() string {
@@ -1529,7 +1598,7 @@ type Instances struct {
 
 func (x *Instances) Reset() {
 	*x = Instances{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1610,7 @@ func (x *Instances) String() string {
 func (*Instances) ProtoMessage() {}
 
 func (x *Instances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1623,7 @@ func (x *Instances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instances.ProtoReflect.Descriptor instead.
 func (*Instances) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Instances) GetApp() *apppb.Ref {
@@ -1613,7 +1682,7 @@ type CommandLine struct {
 
 func (x *CommandLine) Reset() {
 	*x = CommandLine{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1694,7 @@ func (x *CommandLine) String() string {
 func (*CommandLine) ProtoMessage() {}
 
 func (x *CommandLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1707,7 @@ func (x *CommandLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandLine.ProtoReflect.Descriptor instead.
 func (*CommandLine) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommandLine) GetUser() string {
@@ -1689,7 +1758,7 @@ type CallRecord struct {
 
 func (x *CallRecord) Reset() {
 	*x = CallRecord{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1770,7 @@ func (x *CallRecord) String() string {
 func (*CallRecord) ProtoMessage() {}
 
 func (x *CallRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1783,7 @@ func (x *CallRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRecord.ProtoReflect.Descriptor instead.
 func (*CallRecord) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CallRecord) GetNodeId() string {
@@ -1753,7 +1822,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1834,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1847,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 // ListAuthoritiesResponse lists the certificate authorities (CAs) that clients can pin.
@@ -1794,7 +1863,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1875,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1888,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListAuthoritiesResponse) GetAuthorities() []*Authority {
@@ -1865,7 +1934,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1946,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1959,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Authority) GetFingerprint() string {
@@ -1955,7 +2024,7 @@ type NodeAuthority struct {
 
 func (x *NodeAuthority) Reset() {
 	*x = NodeAuthority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2036,7 @@ func (x *NodeAuthority) String() string {
 func (*NodeAuthority) ProtoMessage() {}
 
 func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2049,7 @@ func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAuthority.ProtoReflect.Descriptor instead.
 func (*NodeAuthority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodeAuthority) GetName() string {
@@ -2019,7 +2088,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2100,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2113,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 type ReplaceAuthorityResponse struct {
@@ -2055,7 +2124,7 @@ type ReplaceAuthorityResponse struct {
 
 func (x *ReplaceAuthorityResponse) Reset() {
 	*x = ReplaceAuthorityResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2136,7 @@ func (x *ReplaceAuthorityResponse) String() string {
 func (*ReplaceAuthorityResponse) ProtoMessage() {}
 
 func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2149,7 @@ func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type DrainRequest struct {
@@ -2093,7 +2162,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2174,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2187,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainRequest) GetNode() string {
@@ -2144,7 +2213,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2225,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2238,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DrainResponse) GetNode() *Node {
@@ -2188,7 +2257,7 @@ type DrainStatusRequest struct {
 
 func (x *DrainStatusRequest) Reset() {
 	*x = DrainStatusRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2269,7 @@ func (x *DrainStatusRequest) String() string {
 func (*DrainStatusRequest) ProtoMessage() {}
 
 func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2282,7 @@ func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusRequest.ProtoReflect.Descriptor instead.
 func (*DrainStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainStatusRequest) GetNode() string {
@@ -2247,7 +2316,7 @@ type DrainStatusResponse struct {
 
 func (x *DrainStatusResponse) Reset() {
 	*x = DrainStatusResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2328,7 @@ func (x *DrainStatusResponse) String() string {
 func (*DrainStatusResponse) ProtoMessage() {}
 
 func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2341,7 @@ func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusResponse.ProtoReflect.Descriptor instead.
 func (*DrainStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainStatusResponse) GetNode() *Node {
@@ -2371,7 +2440,7 @@ type UserStream struct {
 
 func (x *UserStream) Reset() {
 	*x = UserStream{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2452,7 @@ func (x *UserStream) String() string {
 func (*UserStream) ProtoMessage() {}
 
 func (x *UserStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2465,7 @@ func (x *UserStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserStream.ProtoReflect.Descriptor instead.
 func (*UserStream) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UserStream) GetUser() string {
@@ -2429,7 +2498,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2510,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2523,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TransferLeaderRequest) GetNode() string {
@@ -2474,7 +2543,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2555,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2568,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeaderResponse) GetLeader() *Node {
@@ -2525,7 +2594,7 @@ type AcceptClockRequest struct {
 
 func (x *AcceptClockRequest) Reset() {
 	*x = AcceptClockRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2606,7 @@ func (x *AcceptClockRequest) String() string {
 func (*AcceptClockRequest) ProtoMessage() {}
 
 func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2619,7 @@ func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockRequest.ProtoReflect.Descriptor instead.
 func (*AcceptClockRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AcceptClockRequest) GetCheck() bool {
@@ -2572,7 +2641,7 @@ type AcceptClockResponse struct {
 
 func (x *AcceptClockResponse) Reset() {
 	*x = AcceptClockResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2653,7 @@ func (x *AcceptClockResponse) String() string {
 func (*AcceptClockResponse) ProtoMessage() {}
 
 func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2666,7 @@ func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockResponse.ProtoReflect.Descriptor instead.
 func (*AcceptClockResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AcceptClockResponse) GetClusterTime() *timestamppb.Timestamp {
@@ -2638,7 +2707,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2719,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2732,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Archive) GetClusterId() string {
@@ -2730,7 +2799,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2811,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2824,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type SaveSnapshotResponse struct {
@@ -2767,7 +2836,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2848,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2861,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -2813,7 +2882,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2894,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2907,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -2867,7 +2936,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +2948,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +2961,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreSnapshotResponse) GetArchive() *Archive {
@@ -2937,7 +3006,7 @@ type RestoreChange struct {
 
 func (x *RestoreChange) Reset() {
 	*x = RestoreChange{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3018,7 @@ func (x *RestoreChange) String() string {
 func (*RestoreChange) ProtoMessage() {}
 
 func (x *RestoreChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3031,7 @@ func (x *RestoreChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChange.ProtoReflect.Descriptor instead.
 func (*RestoreChange) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreChange) GetAction() string {
@@ -3004,7 +3073,7 @@ var File_api_clusterpb_cluster_proto protoreflect.FileDescriptor
 
 const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/clusterpb/cluster.proto\x12\x10waypoint.cluster\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x04\n" +
+	"\x1bapi/clusterpb/cluster.proto\x12\x10waypoint.cluster\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x05\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3025,7 +3094,11 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\rurl_http_addr\x18\x0e \x01(\tR\vurlHttpAddr\x12\x19\n" +
 	"\bdns_addr\x18\x0f \x01(\tR\adnsAddr\x12'\n" +
 	"\fpublic_addrs\x18\x10 \x03(\tB\x04\x80\xe1\x18\x04R\vpublicAddrs\x12:\n" +
-	"\vurl_down_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\turlDownAt\"\xdf\x02\n" +
+	"\vurl_down_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\turlDownAt\x12@\n" +
+	"\fdns_provider\x18\x12 \x01(\v2\x1d.waypoint.cluster.DNSProviderR\vdnsProvider\"=\n" +
+	"\vDNSProvider\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\x05names\x18\x02 \x03(\tB\x04\x80\xe1\x182R\x05names\"\x89\x03\n" +
 	"\x06Member\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\x12\x16\n" +
 	"\x06gossip\x18\x02 \x01(\tR\x06gossip\x12\x1a\n" +
@@ -3036,7 +3109,8 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\x12\x1c\n" +
 	"\tinstances\x18\b \x01(\rR\tinstances\x12\x18\n" +
 	"\arunners\x18\t \x01(\rR\arunners\x12/\n" +
-	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\"\x83\x01\n" +
+	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12(\n" +
+	"\x10failed_dns_names\x18\x10 \x03(\tR\x0efailedDnsNames\"\x83\x01\n" +
 	"\tLogStatus\x12<\n" +
 	"\ahistory\x18\x01 \x01(\v2\".waypoint.cluster.LogHistoryStatusR\ahistory\x128\n" +
 	"\x06drains\x18\x02 \x03(\v2 .waypoint.cluster.LogDrainStatusR\x06drains\"\xb8\x01\n" +
@@ -3281,147 +3355,149 @@ func file_api_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_api_clusterpb_cluster_proto_goTypes = []any{
 	(Authority_State)(0),             // 0: waypoint.cluster.Authority.State
 	(*Node)(nil),                     // 1: waypoint.cluster.Node
-	(*Member)(nil),                   // 2: waypoint.cluster.Member
-	(*LogStatus)(nil),                // 3: waypoint.cluster.LogStatus
-	(*LogHistoryStatus)(nil),         // 4: waypoint.cluster.LogHistoryStatus
-	(*LogDrainStatus)(nil),           // 5: waypoint.cluster.LogDrainStatus
-	(*ArchiveStatus)(nil),            // 6: waypoint.cluster.ArchiveStatus
-	(*MembersRequest)(nil),           // 7: waypoint.cluster.MembersRequest
-	(*MembersResponse)(nil),          // 8: waypoint.cluster.MembersResponse
-	(*Peer)(nil),                     // 9: waypoint.cluster.Peer
-	(*RaftPeersRequest)(nil),         // 10: waypoint.cluster.RaftPeersRequest
-	(*RaftPeersResponse)(nil),        // 11: waypoint.cluster.RaftPeersResponse
-	(*CreateJoinTokenRequest)(nil),   // 12: waypoint.cluster.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),  // 13: waypoint.cluster.CreateJoinTokenResponse
-	(*JoinRequest)(nil),              // 14: waypoint.cluster.JoinRequest
-	(*JoinResponse)(nil),             // 15: waypoint.cluster.JoinResponse
-	(*RemoveNodeRequest)(nil),        // 16: waypoint.cluster.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 17: waypoint.cluster.RemoveNodeResponse
-	(*ComponentsRequest)(nil),        // 18: waypoint.cluster.ComponentsRequest
-	(*ComponentsResponse)(nil),       // 19: waypoint.cluster.ComponentsResponse
-	(*Runners)(nil),                  // 20: waypoint.cluster.Runners
-	(*Instances)(nil),                // 21: waypoint.cluster.Instances
-	(*CommandLine)(nil),              // 22: waypoint.cluster.CommandLine
-	(*CallRecord)(nil),               // 23: waypoint.cluster.CallRecord
-	(*ListAuthoritiesRequest)(nil),   // 24: waypoint.cluster.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),  // 25: waypoint.cluster.ListAuthoritiesResponse
-	(*Authority)(nil),                // 26: waypoint.cluster.Authority
-	(*NodeAuthority)(nil),            // 27: waypoint.cluster.NodeAuthority
-	(*ReplaceAuthorityRequest)(nil),  // 28: waypoint.cluster.ReplaceAuthorityRequest
-	(*ReplaceAuthorityResponse)(nil), // 29: waypoint.cluster.ReplaceAuthorityResponse
-	(*DrainRequest)(nil),             // 30: waypoint.cluster.DrainRequest
-	(*DrainResponse)(nil),            // 31: waypoint.cluster.DrainResponse
-	(*DrainStatusRequest)(nil),       // 32: waypoint.cluster.DrainStatusRequest
-	(*DrainStatusResponse)(nil),      // 33: waypoint.cluster.DrainStatusResponse
-	(*UserStream)(nil),               // 34: waypoint.cluster.UserStream
-	(*TransferLeaderRequest)(nil),    // 35: waypoint.cluster.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),   // 36: waypoint.cluster.TransferLeaderResponse
-	(*AcceptClockRequest)(nil),       // 37: waypoint.cluster.AcceptClockRequest
-	(*AcceptClockResponse)(nil),      // 38: waypoint.cluster.AcceptClockResponse
-	(*Archive)(nil),                  // 39: waypoint.cluster.Archive
-	(*SaveSnapshotRequest)(nil),      // 40: waypoint.cluster.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),     // 41: waypoint.cluster.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),   // 42: waypoint.cluster.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),  // 43: waypoint.cluster.RestoreSnapshotResponse
-	(*RestoreChange)(nil),            // 44: waypoint.cluster.RestoreChange
-	(*versionpb.Build)(nil),          // 45: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil),    // 46: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 47: google.protobuf.Duration
-	(*apppb.Ref)(nil),                // 48: waypoint.app.Ref
+	(*DNSProvider)(nil),              // 2: waypoint.cluster.DNSProvider
+	(*Member)(nil),                   // 3: waypoint.cluster.Member
+	(*LogStatus)(nil),                // 4: waypoint.cluster.LogStatus
+	(*LogHistoryStatus)(nil),         // 5: waypoint.cluster.LogHistoryStatus
+	(*LogDrainStatus)(nil),           // 6: waypoint.cluster.LogDrainStatus
+	(*ArchiveStatus)(nil),            // 7: waypoint.cluster.ArchiveStatus
+	(*MembersRequest)(nil),           // 8: waypoint.cluster.MembersRequest
+	(*MembersResponse)(nil),          // 9: waypoint.cluster.MembersResponse
+	(*Peer)(nil),                     // 10: waypoint.cluster.Peer
+	(*RaftPeersRequest)(nil),         // 11: waypoint.cluster.RaftPeersRequest
+	(*RaftPeersResponse)(nil),        // 12: waypoint.cluster.RaftPeersResponse
+	(*CreateJoinTokenRequest)(nil),   // 13: waypoint.cluster.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),  // 14: waypoint.cluster.CreateJoinTokenResponse
+	(*JoinRequest)(nil),              // 15: waypoint.cluster.JoinRequest
+	(*JoinResponse)(nil),             // 16: waypoint.cluster.JoinResponse
+	(*RemoveNodeRequest)(nil),        // 17: waypoint.cluster.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 18: waypoint.cluster.RemoveNodeResponse
+	(*ComponentsRequest)(nil),        // 19: waypoint.cluster.ComponentsRequest
+	(*ComponentsResponse)(nil),       // 20: waypoint.cluster.ComponentsResponse
+	(*Runners)(nil),                  // 21: waypoint.cluster.Runners
+	(*Instances)(nil),                // 22: waypoint.cluster.Instances
+	(*CommandLine)(nil),              // 23: waypoint.cluster.CommandLine
+	(*CallRecord)(nil),               // 24: waypoint.cluster.CallRecord
+	(*ListAuthoritiesRequest)(nil),   // 25: waypoint.cluster.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),  // 26: waypoint.cluster.ListAuthoritiesResponse
+	(*Authority)(nil),                // 27: waypoint.cluster.Authority
+	(*NodeAuthority)(nil),            // 28: waypoint.cluster.NodeAuthority
+	(*ReplaceAuthorityRequest)(nil),  // 29: waypoint.cluster.ReplaceAuthorityRequest
+	(*ReplaceAuthorityResponse)(nil), // 30: waypoint.cluster.ReplaceAuthorityResponse
+	(*DrainRequest)(nil),             // 31: waypoint.cluster.DrainRequest
+	(*DrainResponse)(nil),            // 32: waypoint.cluster.DrainResponse
+	(*DrainStatusRequest)(nil),       // 33: waypoint.cluster.DrainStatusRequest
+	(*DrainStatusResponse)(nil),      // 34: waypoint.cluster.DrainStatusResponse
+	(*UserStream)(nil),               // 35: waypoint.cluster.UserStream
+	(*TransferLeaderRequest)(nil),    // 36: waypoint.cluster.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),   // 37: waypoint.cluster.TransferLeaderResponse
+	(*AcceptClockRequest)(nil),       // 38: waypoint.cluster.AcceptClockRequest
+	(*AcceptClockResponse)(nil),      // 39: waypoint.cluster.AcceptClockResponse
+	(*Archive)(nil),                  // 40: waypoint.cluster.Archive
+	(*SaveSnapshotRequest)(nil),      // 41: waypoint.cluster.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),     // 42: waypoint.cluster.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),   // 43: waypoint.cluster.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),  // 44: waypoint.cluster.RestoreSnapshotResponse
+	(*RestoreChange)(nil),            // 45: waypoint.cluster.RestoreChange
+	(*versionpb.Build)(nil),          // 46: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil),    // 47: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 48: google.protobuf.Duration
+	(*apppb.Ref)(nil),                // 49: waypoint.app.Ref
 }
 var file_api_clusterpb_cluster_proto_depIdxs = []int32{
-	45, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
-	46, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
-	46, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
-	46, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
-	46, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
-	1,  // 5: waypoint.cluster.Member.node:type_name -> waypoint.cluster.Node
-	6,  // 6: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
-	3,  // 7: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
-	4,  // 8: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
-	5,  // 9: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
-	46, // 10: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
-	47, // 11: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
-	46, // 12: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 13: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
-	9,  // 14: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
-	47, // 15: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	46, // 16: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	1,  // 17: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
-	1,  // 18: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
-	1,  // 19: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
-	2,  // 20: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
-	20, // 21: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
-	21, // 22: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
-	22, // 23: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
-	23, // 24: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	45, // 25: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
-	48, // 26: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
-	45, // 27: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
-	45, // 28: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
-	46, // 29: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
-	46, // 30: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
-	26, // 31: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
-	27, // 32: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
-	23, // 33: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	0,  // 34: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
-	46, // 35: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
-	21, // 36: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
-	22, // 37: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
-	1,  // 38: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
-	1,  // 39: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
-	21, // 40: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
-	34, // 41: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	47, // 42: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
-	46, // 43: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
-	1,  // 44: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
-	1,  // 45: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
-	46, // 46: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
-	46, // 47: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
-	46, // 48: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
-	45, // 49: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
-	1,  // 50: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
-	39, // 51: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
-	46, // 52: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
-	44, // 53: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
-	48, // 54: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
-	7,  // 55: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
-	10, // 56: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
-	12, // 57: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
-	16, // 58: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
-	24, // 59: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
-	28, // 60: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
-	18, // 61: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
-	30, // 62: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
-	32, // 63: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
-	40, // 64: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
-	42, // 65: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
-	35, // 66: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
-	37, // 67: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	14, // 68: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
-	8,  // 69: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
-	11, // 70: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
-	13, // 71: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
-	17, // 72: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
-	25, // 73: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
-	29, // 74: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
-	19, // 75: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
-	31, // 76: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
-	33, // 77: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
-	41, // 78: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
-	43, // 79: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
-	36, // 80: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
-	38, // 81: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	15, // 82: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
-	69, // [69:83] is the sub-list for method output_type
-	55, // [55:69] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	46, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
+	47, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
+	47, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
+	47, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
+	47, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
+	2,  // 5: waypoint.cluster.Node.dns_provider:type_name -> waypoint.cluster.DNSProvider
+	1,  // 6: waypoint.cluster.Member.node:type_name -> waypoint.cluster.Node
+	7,  // 7: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
+	4,  // 8: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
+	5,  // 9: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
+	6,  // 10: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
+	47, // 11: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
+	48, // 12: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
+	47, // 13: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
+	3,  // 14: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
+	10, // 15: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
+	48, // 16: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	47, // 17: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	1,  // 18: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
+	1,  // 19: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
+	1,  // 20: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
+	3,  // 21: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
+	21, // 22: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
+	22, // 23: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
+	23, // 24: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
+	24, // 25: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	46, // 26: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
+	49, // 27: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
+	46, // 28: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
+	46, // 29: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
+	47, // 30: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
+	47, // 31: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
+	27, // 32: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
+	28, // 33: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
+	24, // 34: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	0,  // 35: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
+	47, // 36: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
+	22, // 37: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
+	23, // 38: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
+	1,  // 39: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
+	1,  // 40: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
+	22, // 41: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
+	35, // 42: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	48, // 43: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
+	47, // 44: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
+	1,  // 45: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
+	1,  // 46: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
+	47, // 47: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
+	47, // 48: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
+	47, // 49: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
+	46, // 50: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
+	1,  // 51: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
+	40, // 52: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
+	47, // 53: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
+	45, // 54: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
+	49, // 55: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
+	8,  // 56: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
+	11, // 57: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
+	13, // 58: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
+	17, // 59: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
+	25, // 60: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
+	29, // 61: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
+	19, // 62: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
+	31, // 63: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
+	33, // 64: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
+	41, // 65: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
+	43, // 66: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
+	36, // 67: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
+	38, // 68: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	15, // 69: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
+	9,  // 70: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
+	12, // 71: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
+	14, // 72: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
+	18, // 73: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
+	26, // 74: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
+	30, // 75: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
+	20, // 76: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
+	32, // 77: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
+	34, // 78: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
+	42, // 79: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
+	44, // 80: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
+	37, // 81: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
+	39, // 82: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	16, // 83: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
+	70, // [70:84] is the sub-list for method output_type
+	56, // [56:70] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_api_clusterpb_cluster_proto_init() }
@@ -3435,7 +3511,7 @@ func file_api_clusterpb_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_clusterpb_cluster_proto_rawDesc), len(file_api_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -843,6 +843,7 @@ type StatusResponse struct {
 	Logs              *clusterpb.LogStatus     `protobuf:"bytes,15,opt,name=logs,proto3" json:"logs,omitempty"`
 	Vitals            *Vitals                  `protobuf:"bytes,20,opt,name=vitals,proto3" json:"vitals,omitempty"`                                 // if requested
 	UnusedFor         []int64                  `protobuf:"varint,460,rep,packed,name=unused_for,json=unusedFor,proto3" json:"unused_for,omitempty"` // nanoseconds, for each deployment of the UseRequest; 0: it is in use
+	DnsProvider       *DNSProviderStatus       `protobuf:"bytes,461,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"`   // unset: the node has nothing to report; since release 0.4
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -968,6 +969,66 @@ func (x *StatusResponse) GetUnusedFor() []int64 {
 	return nil
 }
 
+func (x *StatusResponse) GetDnsProvider() *DNSProviderStatus {
+	if x != nil {
+		return x.DnsProvider
+	}
+	return nil
+}
+
+// DNSProviderStatus is the result of a node's last attempt to update the records at its DNS provider.
+type DNSProviderStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Error         string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // the first failure, without the token; empty: the records are up to date
+	FailedNames   []string               `protobuf:"bytes,2,rep,name=failed_names,json=failedNames,proto3" json:"failed_names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DNSProviderStatus) Reset() {
+	*x = DNSProviderStatus{}
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DNSProviderStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DNSProviderStatus) ProtoMessage() {}
+
+func (x *DNSProviderStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DNSProviderStatus.ProtoReflect.Descriptor instead.
+func (*DNSProviderStatus) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *DNSProviderStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *DNSProviderStatus) GetFailedNames() []string {
+	if x != nil {
+		return x.FailedNames
+	}
+	return nil
+}
+
 // Vitals are what may run out on a node and its runners, and what the node's visitors get.
 type Vitals struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -982,7 +1043,7 @@ type Vitals struct {
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1055,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1068,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Vitals) GetDisks() []*runnerpb.Disk {
@@ -1056,7 +1117,7 @@ type SiteRequests struct {
 
 func (x *SiteRequests) Reset() {
 	*x = SiteRequests{}
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1129,7 @@ func (x *SiteRequests) String() string {
 func (*SiteRequests) ProtoMessage() {}
 
 func (x *SiteRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1142,7 @@ func (x *SiteRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteRequests.ProtoReflect.Descriptor instead.
 func (*SiteRequests) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SiteRequests) GetApp() *apppb.Ref {
@@ -1111,7 +1172,7 @@ type Outcomes struct {
 
 func (x *Outcomes) Reset() {
 	*x = Outcomes{}
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +1184,7 @@ func (x *Outcomes) String() string {
 func (*Outcomes) ProtoMessage() {}
 
 func (x *Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +1197,7 @@ func (x *Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
 func (*Outcomes) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Outcomes) GetAnswered() uint32 {
@@ -1177,7 +1238,7 @@ type Validity struct {
 
 func (x *Validity) Reset() {
 	*x = Validity{}
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1250,7 @@ func (x *Validity) String() string {
 func (*Validity) ProtoMessage() {}
 
 func (x *Validity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1263,7 @@ func (x *Validity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validity.ProtoReflect.Descriptor instead.
 func (*Validity) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Validity) GetNotBefore() *timestamppb.Timestamp {
@@ -1228,7 +1289,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1301,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1314,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewLeasesRequest) GetRenewals() []*Renewal {
@@ -1273,7 +1334,7 @@ type Renewal struct {
 
 func (x *Renewal) Reset() {
 	*x = Renewal{}
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1346,7 @@ func (x *Renewal) String() string {
 func (*Renewal) ProtoMessage() {}
 
 func (x *Renewal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1359,7 @@ func (x *Renewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewal.ProtoReflect.Descriptor instead.
 func (*Renewal) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Renewal) GetFence() *deploymentpb.Fence {
@@ -1324,7 +1385,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1397,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1410,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []bool {
@@ -1370,7 +1431,7 @@ type RenewLockRequest struct {
 
 func (x *RenewLockRequest) Reset() {
 	*x = RenewLockRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1443,7 @@ func (x *RenewLockRequest) String() string {
 func (*RenewLockRequest) ProtoMessage() {}
 
 func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1456,7 @@ func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockRequest.ProtoReflect.Descriptor instead.
 func (*RenewLockRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewLockRequest) GetNamespace() string {
@@ -1421,7 +1482,7 @@ type RenewLockResponse struct {
 
 func (x *RenewLockResponse) Reset() {
 	*x = RenewLockResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1494,7 @@ func (x *RenewLockResponse) String() string {
 func (*RenewLockResponse) ProtoMessage() {}
 
 func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1507,7 @@ func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockResponse.ProtoReflect.Descriptor instead.
 func (*RenewLockResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RenewLockResponse) GetTtl() int64 {
@@ -1473,7 +1534,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1546,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1559,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogsRequest) GetInstanceId() string {
@@ -1560,7 +1621,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1633,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1646,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogsResponse) GetBatch() *logspb.Batch {
@@ -1615,7 +1676,7 @@ type CountLinesRequest struct {
 
 func (x *CountLinesRequest) Reset() {
 	*x = CountLinesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1688,7 @@ func (x *CountLinesRequest) String() string {
 func (*CountLinesRequest) ProtoMessage() {}
 
 func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1701,7 @@ func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesRequest.ProtoReflect.Descriptor instead.
 func (*CountLinesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CountLinesRequest) GetInstanceIds() []string {
@@ -1680,7 +1741,7 @@ type CountLinesResponse struct {
 
 func (x *CountLinesResponse) Reset() {
 	*x = CountLinesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1753,7 @@ func (x *CountLinesResponse) String() string {
 func (*CountLinesResponse) ProtoMessage() {}
 
 func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1766,7 @@ func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesResponse.ProtoReflect.Descriptor instead.
 func (*CountLinesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
@@ -1732,7 +1793,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1805,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1818,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConnectRequest) GetInstanceId() string {
@@ -1818,7 +1879,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1891,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1904,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
 }
 
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
@@ -1864,7 +1925,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1937,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +1950,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -1943,7 +2004,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2016,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2029,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -1989,7 +2050,7 @@ type ProbeURLRequest struct {
 
 func (x *ProbeURLRequest) Reset() {
 	*x = ProbeURLRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2062,7 @@ func (x *ProbeURLRequest) String() string {
 func (*ProbeURLRequest) ProtoMessage() {}
 
 func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2075,7 @@ func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLRequest.ProtoReflect.Descriptor instead.
 func (*ProbeURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ProbeURLRequest) GetNodeId() string {
@@ -2033,7 +2094,7 @@ type ProbeURLResponse struct {
 
 func (x *ProbeURLResponse) Reset() {
 	*x = ProbeURLResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2106,7 @@ func (x *ProbeURLResponse) String() string {
 func (*ProbeURLResponse) ProtoMessage() {}
 
 func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2119,7 @@ func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLResponse.ProtoReflect.Descriptor instead.
 func (*ProbeURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ProbeURLResponse) GetError() string {
@@ -2078,7 +2139,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2151,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2164,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -2132,7 +2193,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2205,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2218,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2242,7 +2303,7 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"UseRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x0edeployment_ids\x18\x03 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\rdeploymentIds\"\xe4\x04\n" +
+	"\x0edeployment_ids\x18\x03 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\rdeploymentIds\"\xaa\x05\n" +
 	"\x0eStatusResponse\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x18\n" +
@@ -2258,7 +2319,11 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12-\n" +
 	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\x12\x1e\n" +
 	"\n" +
-	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\xea\x02\n" +
+	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\x12D\n" +
+	"\fdns_provider\x18\xcd\x03 \x01(\v2 .waypoint.node.DNSProviderStatusR\vdnsProvider\"L\n" +
+	"\x11DNSProviderStatus\x12\x14\n" +
+	"\x05error\x18\x01 \x01(\tR\x05error\x12!\n" +
+	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xea\x02\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
@@ -2394,7 +2459,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2412,113 +2477,115 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*StatusRequest)(nil),                 // 13: waypoint.node.StatusRequest
 	(*UseRequest)(nil),                    // 14: waypoint.node.UseRequest
 	(*StatusResponse)(nil),                // 15: waypoint.node.StatusResponse
-	(*Vitals)(nil),                        // 16: waypoint.node.Vitals
-	(*SiteRequests)(nil),                  // 17: waypoint.node.SiteRequests
-	(*Outcomes)(nil),                      // 18: waypoint.node.Outcomes
-	(*Validity)(nil),                      // 19: waypoint.node.Validity
-	(*RenewLeasesRequest)(nil),            // 20: waypoint.node.RenewLeasesRequest
-	(*Renewal)(nil),                       // 21: waypoint.node.Renewal
-	(*RenewLeasesResponse)(nil),           // 22: waypoint.node.RenewLeasesResponse
-	(*RenewLockRequest)(nil),              // 23: waypoint.node.RenewLockRequest
-	(*RenewLockResponse)(nil),             // 24: waypoint.node.RenewLockResponse
-	(*LogsRequest)(nil),                   // 25: waypoint.node.LogsRequest
-	(*LogsResponse)(nil),                  // 26: waypoint.node.LogsResponse
-	(*CountLinesRequest)(nil),             // 27: waypoint.node.CountLinesRequest
-	(*CountLinesResponse)(nil),            // 28: waypoint.node.CountLinesResponse
-	(*ConnectRequest)(nil),                // 29: waypoint.node.ConnectRequest
-	(*ConnectResponse)(nil),               // 30: waypoint.node.ConnectResponse
-	(*DrainRequest)(nil),                  // 31: waypoint.node.DrainRequest
-	(*DrainResponse)(nil),                 // 32: waypoint.node.DrainResponse
-	(*ProbeURLRequest)(nil),               // 33: waypoint.node.ProbeURLRequest
-	(*ProbeURLResponse)(nil),              // 34: waypoint.node.ProbeURLResponse
-	(*JobOutputRequest)(nil),              // 35: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 36: waypoint.node.JobOutputResponse
-	nil,                                   // 37: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 38: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 39: waypoint.command.Result
-	(*clusterpb.UserStream)(nil),          // 40: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 41: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 42: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 43: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 44: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 45: waypoint.cluster.LogStatus
-	(*runnerpb.Disk)(nil),                 // 46: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 47: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 48: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 49: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 50: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 51: waypoint.logs.Volume
-	(*clusterpb.AcceptClockRequest)(nil),  // 52: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 53: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 54: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 55: waypoint.exec.Output
+	(*DNSProviderStatus)(nil),             // 16: waypoint.node.DNSProviderStatus
+	(*Vitals)(nil),                        // 17: waypoint.node.Vitals
+	(*SiteRequests)(nil),                  // 18: waypoint.node.SiteRequests
+	(*Outcomes)(nil),                      // 19: waypoint.node.Outcomes
+	(*Validity)(nil),                      // 20: waypoint.node.Validity
+	(*RenewLeasesRequest)(nil),            // 21: waypoint.node.RenewLeasesRequest
+	(*Renewal)(nil),                       // 22: waypoint.node.Renewal
+	(*RenewLeasesResponse)(nil),           // 23: waypoint.node.RenewLeasesResponse
+	(*RenewLockRequest)(nil),              // 24: waypoint.node.RenewLockRequest
+	(*RenewLockResponse)(nil),             // 25: waypoint.node.RenewLockResponse
+	(*LogsRequest)(nil),                   // 26: waypoint.node.LogsRequest
+	(*LogsResponse)(nil),                  // 27: waypoint.node.LogsResponse
+	(*CountLinesRequest)(nil),             // 28: waypoint.node.CountLinesRequest
+	(*CountLinesResponse)(nil),            // 29: waypoint.node.CountLinesResponse
+	(*ConnectRequest)(nil),                // 30: waypoint.node.ConnectRequest
+	(*ConnectResponse)(nil),               // 31: waypoint.node.ConnectResponse
+	(*DrainRequest)(nil),                  // 32: waypoint.node.DrainRequest
+	(*DrainResponse)(nil),                 // 33: waypoint.node.DrainResponse
+	(*ProbeURLRequest)(nil),               // 34: waypoint.node.ProbeURLRequest
+	(*ProbeURLResponse)(nil),              // 35: waypoint.node.ProbeURLResponse
+	(*JobOutputRequest)(nil),              // 36: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 37: waypoint.node.JobOutputResponse
+	nil,                                   // 38: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 39: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 40: waypoint.command.Result
+	(*clusterpb.UserStream)(nil),          // 41: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 42: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 43: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 44: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 45: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 46: waypoint.cluster.LogStatus
+	(*runnerpb.Disk)(nil),                 // 47: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 48: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 49: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 50: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 51: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 52: waypoint.logs.Volume
+	(*clusterpb.AcceptClockRequest)(nil),  // 53: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 54: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 55: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 56: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	38, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	39, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	39, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	40, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
 	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
 	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	40, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	41, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	42, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	43, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	44, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	45, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
-	16, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	46, // 11: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	47, // 12: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	37, // 13: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	17, // 14: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	48, // 15: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
-	18, // 16: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	41, // 17: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	41, // 18: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	21, // 19: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	49, // 20: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	50, // 21: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	51, // 22: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	48, // 23: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	49, // 24: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	19, // 25: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 26: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 27: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 28: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 29: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 30: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	52, // 31: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 32: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 33: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	20, // 34: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	23, // 35: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	25, // 36: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	27, // 37: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	53, // 38: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	29, // 39: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	31, // 40: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	33, // 41: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	35, // 42: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 43: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 44: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 45: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 46: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 47: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	54, // 48: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 49: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 50: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	22, // 51: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	24, // 52: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	26, // 53: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	28, // 54: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	55, // 55: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	30, // 56: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	32, // 57: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	34, // 58: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	36, // 59: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	43, // [43:60] is the sub-list for method output_type
-	26, // [26:43] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	41, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	42, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	43, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	44, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	45, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	46, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	17, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
+	16, // 11: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
+	47, // 12: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	48, // 13: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	38, // 14: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	18, // 15: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
+	49, // 16: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	19, // 17: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
+	42, // 18: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	42, // 19: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	22, // 20: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	50, // 21: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	51, // 22: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	52, // 23: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	49, // 24: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	50, // 25: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	20, // 26: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 27: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 28: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 29: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 30: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 31: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	53, // 32: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 33: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 34: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	21, // 35: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	24, // 36: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	26, // 37: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	28, // 38: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	54, // 39: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	30, // 40: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	32, // 41: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	34, // 42: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	36, // 43: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 44: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 45: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 46: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 47: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 48: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	55, // 49: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 50: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 51: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	23, // 52: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	25, // 53: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	27, // 54: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	29, // 55: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	56, // 56: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	31, // 57: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	33, // 58: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	35, // 59: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	37, // 60: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	44, // [44:61] is the sub-list for method output_type
+	27, // [27:44] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -2532,7 +2599,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
