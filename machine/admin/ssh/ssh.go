@@ -111,7 +111,7 @@ func (c *Conn) becomeRoot(ctx context.Context) error {
 		return nil
 	case answer == "missing":
 		return errs.New(errs.PermissionDenied, "the user is not root, and sudo is not installed: connect as root")
-	case c.cfg.SudoPassword == nil || !strings.Contains(answer, "password"):
+	case c.cfg.SudoPassword == nil || !wantsPassword(answer):
 		return errs.New(errs.PermissionDenied, "the user cannot use sudo (%s): %s", lastLines(answer, 1), remedy)
 	}
 	password, err := c.cfg.SudoPassword(c.destination)
@@ -124,6 +124,11 @@ func (c *Conn) becomeRoot(ctx context.Context) error {
 		return errs.New(errs.PermissionDenied, "sudo refused the user or the password: try again, %s", remedy)
 	}
 	return nil
+}
+
+// wantsPassword reports whether "sudo -n" has refused because it may not ask. The second wording is that of sudo-rs.
+func wantsPassword(refusal string) bool {
+	return strings.Contains(refusal, "password") || strings.Contains(refusal, "authentication is required")
 }
 
 // Destination returns the text that Dial was given.

@@ -128,6 +128,8 @@ VIA=sudo exec "$@"`
 	for _, c := range []struct{ name, sudo, password, failure string }{
 		{"no password", `shift; VIA=sudo exec "$@"`, "", ""},
 		{"password", withPassword, "open $esame", ""},
+		{"sudo-rs", strings.Replace(withPassword, "a password", "interactive authentication", 1), "open $esame", ""},
+		{"no sudoer", `echo "sudo: I'm afraid I can't do that" >&2; exit 1`, "unused", "cannot use sudo (sudo: I'm afraid"},
 		{"wrong password", withPassword, "guess", "sudo refused"},
 		{"nobody to ask", withPassword, "", "a password is required): connect as root"},
 	} {
