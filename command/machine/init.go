@@ -65,7 +65,7 @@ func InitCommand() *cli.Command {
 		Examples: `waypoint machine init root@a root@b ubuntu@c -domain=apps.example.com -acme-email=ops@example.com
 			waypoint machine init root@10.0.0.1 root@10.0.0.2 root@10.0.0.3 -network=none -plan
 			waypoint machine init root@d root@e root@f -restore=waypoint.recovery
-			waypoint machine init a b c -from=waypoint_0.3.0_linux_arm64.tar.gz -auto-approve`,
+			waypoint machine init a b c -from=bin/linux-arm64 -auto-approve`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if err := cmp.Or(lost.check(), backups.parse(env, lost.file != "")); err != nil {

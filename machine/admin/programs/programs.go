@@ -109,7 +109,8 @@ func (s *Source) For(arch string, preferPackage bool) (*Set, error) {
 	}
 	return nil, errs.New(errs.NotFound,
 		"its CPU is %s, and there are no programs for linux/%[1]s in %[2]s: "+
-			"pass -from=waypoint_RELEASE_linux_%[1]s.tar.gz", arch, strings.Join(s.paths, ", "))
+			`in the clone of Waypoint's repository, run "GOOS=linux GOARCH=%[1]s scripts/build bin/linux-%[1]s", `+
+			"and pass -from=bin/linux-%[1]s", arch, strings.Join(s.paths, ", "))
 }
 
 // packageName matches the name of a package that says its architecture.

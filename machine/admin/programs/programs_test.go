@@ -59,8 +59,8 @@ func TestProgramsAreFoundForTheCPU(t *testing.T) {
 		want          string // the names of the files, or a part of the error
 	}{
 		{"directory", amd, "", "amd64", true, "waypoint waypoint-entrypoint waypoint-entrypoint-linux-arm64 waypoint-member"},
-		{"another CPU", amd, "", "arm64", false, "pass -from=waypoint_RELEASE_linux_arm64.tar.gz"},
-		{"macOS", mac, "", "amd64", false, "no programs for linux/amd64"},
+		{"another CPU", amd, "", "arm64", false, "pass -from=bin/linux-arm64"},
+		{"macOS", mac, "", "amd64", false, "GOOS=linux GOARCH=amd64 scripts/build bin/linux-amd64"},
 		{"incomplete", map[string][]byte{"waypoint": amd["waypoint"]}, "", "amd64", false, "waypoint-entrypoint for linux/amd64 is missing"},
 		{"archive", dist, "waypoint_0.3.0_linux_arm64.tar.gz", "arm64", true, armNames},
 		{"archive of another CPU", dist, "waypoint_0.3.0_linux_arm64.tar.gz", "amd64", true, "no programs for linux/amd64"},
