@@ -26,7 +26,7 @@ type fromOptions struct{ paths []string }
 func fromFlag(f *cli.Flags) *fromOptions {
 	o := &fromOptions{}
 	f.List(&o.paths, "from", complete.PredictFiles("*"),
-		"`path` of the archive, Debian package or directory with the programs; may be repeated for several CPUs; "+
+		"`path` of the archive, Debian package or directory with the programs; may be repeated; "+
 			"default: the directory of this program")
 	return o
 }

@@ -62,7 +62,7 @@ func TestInitNamesAllProblemsAndChangesNothing(t *testing.T) {
 		"a (root@a): port 80/tcp is needed for the URLs of apps, but systemd-socket- has it: stop that program",
 		"b (ubuntu@b): a cannot reach it at "+b.Addr+", on 9706/udp (no answer): allow that",
 		"c (root@c): the disk is too full",
-		"d (root@d): its CPU is arm64", "pass -from=waypoint_RELEASE_linux_arm64.tar.gz",
+		"d (root@d): its CPU is arm64", "use a machine with amd64 instead",
 		"e (root@e): /var/lib/waypoint has files, but no complete server",
 		"ubuntu@a: the machine refused your ssh key", "ssh-copy-id ubuntu@a",
 		"guest@b: the user cannot use sudo", "NOPASSWD")

@@ -67,6 +67,11 @@ func machineExamples() map[problems.Kind]example {
 				m.Drain = &machinepb.Drain{Phase: machinepb.Drain_PHASE_DRAINED, Reason: machinepb.Drain_REASON_MANUAL, PhaseAt: in(0)}
 			})
 		}},
+		problems.MixedCPUs: {"server/cpus/", "amd64 on a, c; arm64 on b", func(w *world) {
+			for name, arch := range map[string]string{"a": "amd64", "b": "arm64", "c": "amd64"} {
+				w.machine(name, func(m *machinepb.Machine) { m.Facts.Arch = arch })
+			}
+		}},
 		problems.MachineUnhealthy: {"server/machine/b/", "its machine service has not reported", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.ReportedAt = in(-time.Hour) })
 		}},

@@ -189,6 +189,11 @@ func (s *Setup) examine(ctx context.Context, f *facts, given bool) error {
 	if f.platform.kernel != "Linux" {
 		return nil // checkMachines has said so.
 	}
+	// This comes before the search for programs, which would ask the user to build them in vain. For a restore,
+	// PlanRestore checks the CPU, because the saved images decide.
+	if err := s.survey.checkCPU(f); err != nil && !s.survey.wishes.Restores {
+		return err
+	}
 	if given {
 		l.staged = &staged{} // Close then also removes the copy of a run that was killed.
 	}

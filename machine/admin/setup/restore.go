@@ -58,6 +58,9 @@ func (s *Setup) PlanRestore(ctx context.Context, r *Restore) (problems Problems)
 	s.restore, s.Plan.CAs = r, r.CAs
 	free := map[*facts]uint64{}
 	for _, m := range s.Plan.Machines {
+		if err := s.survey.checkCPU(m.facts, slices.Collect(maps.Keys(r.SitesByArch))...); err != nil {
+			problems.addf(m.facts.label(), "%v", err)
+		}
 		free[m.facts] = m.facts.platform.freeForData
 		if m.volumeDir == "" {
 			continue

@@ -77,6 +77,7 @@ func faults(c *inventory.Cluster, m *inventory.Machine, found map[string]*Proble
 }
 
 func (s *scan) checkMachines() {
+	s.checkCPUs()
 	for _, m := range s.cluster.Machines {
 		s.checkStore(m)
 		s.checkReserve(m)
