@@ -43,6 +43,7 @@ unit docker docker.service
 docker --version | grep -qi podman && echo dockerSubstitute=Podman
 [ -e /snap/bin/docker ] && echo "dockerSubstitute=a snap"
 builder_packages | show dockerLacks
+grep -Ezq '"firewall-backend"\s*:\s*"nftables"' /etc/docker/daemon.json && echo dockerNftables=yes
 [ -f /var/lib/docker/swarm/docker-state.json ] && echo swarmFiles=yes
 systemctl is-active --quiet docker.service && timeout 30 docker info --format '{{json .}}' | show dockerInfo
 

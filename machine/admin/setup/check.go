@@ -183,6 +183,9 @@ func checkSoftware(s *survey, p *Plan, m *Machine) (problems Problems) {
 	case f.docker.info.LiveRestoreEnabled:
 		add(`Docker has live-restore, which excludes a swarm: ` +
 			`remove it from /etc/docker/daemon.json, and reload Docker`)
+	case f.docker.nftables && !f.docker.inSwarm():
+		add(`Docker has the firewall backend nftables, which excludes a swarm: ` +
+			`remove "firewall-backend" from /etc/docker/daemon.json or from the flags of dockerd, and restart Docker`)
 	case f.docker.swarmFiles && !f.docker.unit.Active:
 		add(`Docker is in a swarm, but does not run: start it with "systemctl start docker"`)
 	}

@@ -8,7 +8,27 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/cluster/datadir"
+	"waypoint/test/must"
 )
+
+func TestDockerWithNftablesIsRefused(t *testing.T) {
+	for output, want := range map[string]int{
+		`dockerInfo={"FirewallBackend":{"Driver":"iptables+firewalld"}}`: 0,
+		`dockerInfo={"FirewallBackend":{"Driver":"nftables+firewalld"}}`: 1,
+		`dockerInfo={"FirewallBackend":{"Driver":"nftables"}}`:           1,
+		`dockerNftables=yes`: 1,
+	} {
+		system, err := parseSystem(output)
+		must.NoError(t, err)
+		s := &survey{machines: empty(t, "a")}
+		s.machines[0].docker = system.docker
+		_, problems := decide(s)
+		wantEqual(t, len(problems), want)
+		for _, problem := range problems {
+			wantText(t, problem.Text, `remove "firewall-backend"`)
+		}
+	}
+}
 
 func TestEachProblemNamesItsMachineAndRemedy(t *testing.T) {
 	three := func(change func(s *survey, a, b *facts)) func() *survey {

@@ -73,6 +73,7 @@ type engine struct {
 	unit       Unit
 	substitute string // what provides the command "docker", if that is Podman or a snap
 	swarmFiles bool   // the engine has the files of a member of a swarm
+	nftables   bool   // its firewall backend is nftables, now or after its next start
 	info       engineInfo
 	lacks      []string // the packages without which it builds no Dockerfile
 }
@@ -80,6 +81,7 @@ type engine struct {
 // engineInfo is a part of the output of "docker info".
 type engineInfo struct {
 	LiveRestoreEnabled  bool
+	FirewallBackend     struct{ Driver string } // such as "iptables" or "nftables+firewalld"
 	DefaultAddressPools []struct{ Base string }
 	Swarm               struct {
 		LocalNodeState   string
@@ -197,6 +199,7 @@ func parseSystem(output string) (*System, error) {
 		Store:        v.text("store"),
 	}
 	v.decode("dockerInfo", &s.docker.info)
+	s.docker.nftables = v.has("dockerNftables") || strings.HasPrefix(s.docker.info.FirewallBackend.Driver, "nftables")
 	if s.docker.unit.Installed && s.docker.substitute == "" {
 		s.docker.lacks = strings.Fields(v.text("dockerLacks"))
 	}
