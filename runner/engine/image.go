@@ -272,7 +272,7 @@ func (s ImageStore) Pull(
 	}
 	if err != nil {
 		cause := cmp.Or(context.Cause(ctx), err)
-		remedy := cmp.Or(pullRemedy(name, err), plugin.LoginsHint(ctx, err.Error()))
+		remedy := cmp.Or(pullRemedy(name, err), plugin.PullHint(ctx, err.Error()))
 		return "", errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, remedy)
 	}
 	return digest, nil

@@ -17,7 +17,7 @@ func TestStatusOfTasks(t *testing.T) {
 		}}
 	}
 	crashed := task(swarm.TaskStateFailed, 3, "task: non-zero exit (3)")
-	rejected := task(swarm.TaskStateRejected, 0, "No such image: web")
+	rejected := task(swarm.TaskStateRejected, 0, "No such image: sha256:ab")
 	pending := task(swarm.TaskStatePending, 0, "no suitable node (scheduling constraints not satisfied on 3 nodes)")
 	running := task(swarm.TaskStateRunning, 0, "")
 	started := running
@@ -39,7 +39,7 @@ func TestStatusOfTasks(t *testing.T) {
 		"slow to start":       {[]swarm.Task{unchecked}, plugin.InstanceStarting, ""},
 		"crashed once":        {[]swarm.Task{crashed}, plugin.InstanceStarting, "ended with exit code 3"},
 		"crashing":            {[]swarm.Task{started, crashed, crashed, crashed}, plugin.InstanceFailed, "ended 3 times, the last time with exit code 3"},
-		"no image":            {[]swarm.Task{rejected, rejected, rejected}, plugin.InstanceFailed, "ended 3 times, the last time with an error: No such image: web"},
+		"no image":            {[]swarm.Task{rejected, rejected, rejected}, plugin.InstanceFailed, "ended 3 times, the last time with an error: No such image: sha256:ab"},
 		"no machine":          {[]swarm.Task{pending}, plugin.InstanceStarting, pending.Status.Err},
 		"not restarted":       {[]swarm.Task{final}, plugin.InstanceFailed, "ended with exit code 0"},
 		"moved several times": {[]swarm.Task{started, moved, moved, moved}, plugin.InstanceStarting, ""},

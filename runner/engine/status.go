@@ -3,12 +3,14 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
 )
 
 const (
@@ -148,7 +150,23 @@ func DescribeTaskEnd(t *swarm.Task) string {
 		code = c.ExitCode
 	}
 	if err := t.Status.Err; err != "" && err != fmt.Sprintf("task: non-zero exit (%d)", code) {
-		return "with an error: " + err
+		return "with an error: " + err + taskPullHint(err)
 	}
 	return fmt.Sprintf("with exit code %d", code)
+}
+
+// taskPullHint returns the end of a message about a task whose image could not be pulled, or else "". Most releases of
+// Docker only log why the pull has failed, and then report that the image is missing.
+func taskPullHint(failure string) string {
+	const seeLog = `; the pull has failed, and "journalctl -u docker" on the machine says why`
+	_, name, isMissing := strings.Cut(failure, "No such image: ")
+	switch {
+	case !isMissing:
+		return plugin.RateLimitHint(failure)
+	case strings.HasPrefix(name, "sha256:"): // The engine does not pull an ID.
+		return ""
+	case strings.HasPrefix(name, registry.LoopbackAddr):
+		return seeLog
+	}
+	return seeLog + "; at a rate limit, " + plugin.RateLimitRemedy
 }

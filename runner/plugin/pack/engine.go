@@ -100,10 +100,13 @@ func (e *engine) pull(ctx context.Context, name string, like *engineImage) error
 	}
 	fmt.Fprintf(e.output, "pull %s\n", name)
 	pull, err := e.ImagePull(ctx, name, options)
-	if err != nil {
-		return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx, err.Error()))
+	if err == nil {
+		err = pull.Wait(ctx)
 	}
-	return pull.Wait(ctx)
+	if err != nil {
+		return fmt.Errorf("%w%s", err, plugin.PullHint(ctx, err.Error()))
+	}
+	return nil
 }
 
 func (e *engine) labels() map[string]string { return map[string]string{Label: e.buildID} }

@@ -65,7 +65,9 @@ func diagnose(err error, registry string) (errs.Kind, string) {
 			return errs.Invalid, repositoryRemedy
 		case status == http.StatusNotFound:
 			return errs.Invalid, "not found: check image and tag"
-		case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
+		case status == http.StatusTooManyRequests:
+			return errs.Unavailable, plugin.RateLimitRemedy
+		case status/100 == 4 && status != http.StatusRequestTimeout:
 			return errs.Invalid, ""
 		}
 		return errs.Unavailable, ""

@@ -185,7 +185,7 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	if killedStep.Match(failure) {
 		return sandbox.Killed(err, startedAt)
 	}
-	return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx, string(failure)))
+	return fmt.Errorf("%w%s", err, plugin.PullHint(ctx, string(failure)))
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.
