@@ -28,7 +28,7 @@ type ImageStore struct{ *client.Client }
 type Image struct {
 	image.InspectResponse
 	Name string // the name by which the image was found
-	// Incomplete says that the engine can run the image, but can neither describe nor save it. Containerd's image store
+	// Incomplete says that the engine can run the image, but cannot save it. Containerd's image store
 	// does not download a layer that it has unpacked before, even if the earlier layer was compressed differently (moby
 	// issue 49784).
 	Incomplete bool
@@ -154,8 +154,9 @@ func (s ImageStore) Inspect(ctx context.Context, name string) (*Image, error) {
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "inspect image %s: %w", name, err)
 	}
-	described := &Image{InspectResponse: found.InspectResponse, Name: name, Incomplete: found.Os == ""}
-	if described.Incomplete {
+	described := &Image{InspectResponse: found.InspectResponse, Name: name}
+	described.Incomplete = s.IsIncomplete(ctx, found.InspectResponse)
+	if described.Os == "" {
 		if err := s.readConfig(ctx, described); err != nil {
 			return nil, errs.New(errs.Invalid,
 				"read the configuration of image %s, which the engine has only in part: %w", name, err)

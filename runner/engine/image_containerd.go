@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
@@ -83,6 +84,29 @@ func (s ImageStore) readPlatform(ctx context.Context, i *Image, c container.Insp
 	version, err := s.ServerVersion(ctx, client.ServerVersionOptions{})
 	i.Os, i.Architecture = version.Os, version.Arch
 	return err
+}
+
+// IsIncomplete reports what Image.Incomplete says. Before release 29.1.2, Docker does not describe such an image. Later
+// releases do, and only mark its manifest as unavailable.
+func (s ImageStore) IsIncomplete(ctx context.Context, i image.InspectResponse) bool {
+	if i.Os == "" {
+		return true
+	}
+	if i.Descriptor == nil {
+		return false // The engine has the classic store, or is too old to list manifests.
+	}
+	found, _ := s.ImageInspect(ctx, i.ID, client.ImageInspectWithManifests(true)) // After an error, the list is empty.
+	lacksLayers := false
+	for _, manifest := range found.Manifests {
+		if manifest.ImageData == nil || manifest.ImageData.Platform.Architecture != i.Architecture {
+			continue
+		}
+		if manifest.Available {
+			return false
+		}
+		lacksLayers = true
+	}
+	return lacksLayers
 }
 
 // checkComplete returns an error if the engine would leave layers out of an image's archive.

@@ -36,7 +36,7 @@ func (e *engine) wasPulled(ctx context.Context, name string, found image.Inspect
 	return false
 }
 
-// describeIncomplete fills in i from its registry. It is for an image that the engine can run, but neither describe nor
+// describeIncomplete fills in i from its registry. It is for an image that the engine can run, but cannot
 // save. Such images exist because containerd's image store does not download a layer that it has unpacked before, even
 // if that layer was compressed differently (moby issue 49784). The image like gives the platform, as in provide.
 func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) error {
@@ -63,6 +63,7 @@ func (e *engine) describeIncomplete(ctx context.Context, i, like *engineImage) e
 	i.Os = file.OS
 	i.Architecture = file.Architecture
 	i.Variant = file.Variant
+	i.RootFS.Layers = nil // Newer engines have listed them.
 	for _, id := range file.RootFS.DiffIDs {
 		i.RootFS.Layers = append(i.RootFS.Layers, id.String())
 	}

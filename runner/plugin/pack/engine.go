@@ -75,7 +75,8 @@ func (e *engine) provide(ctx context.Context, name string, like *engineImage) (*
 		}
 	}
 	provided := &engineImage{InspectResponse: found.InspectResponse, name: name}
-	if provided.Os == "" {
+	store := dockerengine.ImageStore{Client: e.Client}
+	if store.IsIncomplete(ctx, found.InspectResponse) {
 		if err := e.describeIncomplete(ctx, provided, like); err != nil {
 			return nil, errs.New(errs.Invalid,
 				"the engine has image %s only in part, so its registry must provide the rest: %w", name, err)
