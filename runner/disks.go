@@ -18,7 +18,7 @@ func (s *attachment) reportDisks() {
 		defer s.runner.measuringDisks.Store(false)
 		own, _ := statedir.Path("") // After an error the path is empty, and is left out.
 		disks := &runnerpb.Disks{}
-		for _, usage := range diskspace.Of("/", "/var/lib/docker", own) {
+		for _, usage := range diskspace.Of("/", "/var/lib/docker", "/var/lib/containerd", own) {
 			disk := &runnerpb.Disk{Path: shorten.Prefix(usage.Path, maxDiskPath), Used: usage.Used, Free: usage.Free}
 			disks.Disks = append(disks.Disks, disk)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/client"
 
+	"waypoint/internal/diskspace"
 	"waypoint/internal/task"
 )
 
@@ -26,6 +27,8 @@ import (
 const (
 	configFile     = "/etc/docker/daemon.json"
 	defaultDataDir = "/var/lib/docker"
+	// containerdDir has the images of containerd's store, the default since Docker 29, wherever Docker's own data is.
+	containerdDir = "/var/lib/containerd"
 	// reconnectPause is the time between two attempts to follow the events of an engine.
 	reconnectPause = time.Second
 )
@@ -58,8 +61,10 @@ func (e Engine) syncAfterEvents(ctx context.Context) error {
 	arrivals := client.Filters{}.Add("type", string(events.ImageEventType)).Add("event", "pull", "load", "import", "tag")
 	stream := engine.Events(ctx, client.EventsListOptions{Filters: arrivals})
 	for {
-		if err := syncFileSystem(ctx, answer.Info.DockerRootDir); err != nil {
-			return err
+		for _, disk := range diskspace.Of(answer.Info.DockerRootDir, containerdDir) {
+			if err := syncFileSystem(ctx, disk.Path); err != nil {
+				return err
+			}
 		}
 		select {
 		case <-stream.Messages:
