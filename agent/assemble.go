@@ -21,10 +21,13 @@ import (
 	"waypoint/agent/leader/rollout"
 	"waypoint/agent/schedules"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/link"
 	"waypoint/internal/memlimit"
 	"waypoint/protocol"
 	rpcauth "waypoint/rpc/auth"
@@ -248,8 +251,12 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		Keyring: keyring,
 		Usage:   usage.List,
 		Servers: servers,
+		Link:    func(t link.Target) (linkpb.LinkServiceClient, error) { return a.links.Client(t) },
 		Now:     now,
 	})
+	a.tryMachines = func(ctx context.Context, required ...string) (*machinepb.TrialResult, error) {
+		return machines.Try(ctx, store.Read(), required, func(string) {})
+	}
 	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
 		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),

@@ -3,7 +3,8 @@
 // reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines,
 // limits what containers use together, and reports facts about the machine.
 //
-// The service takes no orders but the answers to its own calls. It must not know how the cluster decides what it wants.
+// The service takes no orders but the answers to its own calls, and the fixed steps of checkpoints and trials. It must
+// not know how the cluster decides what it wants.
 package machine
 
 import (

@@ -142,6 +142,7 @@ func (s *machineSettings) newCopies(env *cli.Env, cluster *client.Client, logger
 		Store:      store,
 		KeyFile:    filepath.Join(env.Path(s.dataDir), "link.key"),
 		HealthFile: filepath.Join(env.Path(s.dataDir), "store-health.json"),
+		TrialDir:   filepath.Join(env.Path(s.dataDir), "trial"),
 		BootID:     machine.BootID(),
 		Links:      copiespb.Dir,
 		API:        copiespb.NewCopiesServiceClient(cluster.Conn()),

@@ -25,6 +25,7 @@ type checkOptions struct {
 	conn     *cli.Connection
 	resolver string
 	drill    bool
+	trial    bool
 	hold     time.Duration
 	approval *cli.Approval
 }
@@ -35,6 +36,7 @@ func CheckCommand() *cli.Command {
 	o := &checkOptions{}
 	f.String(&o.resolver, "resolver", "", complete.PredictAnything,
 		"IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
+	f.Bool(&o.trial, "trial", "let each machine build, run a container, copy a write and call the others")
 	f.Bool(&o.drill, "drill", "drain and resume each machine, while asking the URLs of all apps")
 	f.Duration(&o.hold, "hold", 5*time.Second, "with -drill: the `duration` for which each machine stays drained")
 	o.approval = cli.ApprovalFlag(f)
@@ -50,10 +52,15 @@ With -drill, it tries it out: it drains and resumes one machine after the other,
 visitor does, and reports the failed requests and the longest pause. It skips a machine whose drain would interrupt
 something. Ctrl-C resumes the machine. The drill needs an admin's token.
 
-Exit code 0: any one machine can go off with nothing worse than pauses, or no request of the drill has failed.
-1: otherwise. 3: the check or the drill could not be made.`,
+With -trial, it repeats the trial with which "waypoint machine init" ends: each machine answers at its ports, copies a
+write, builds an image, and runs a container that reaches the others with full-size packets. Apps are not disturbed.
+The trial needs an admin's token, but neither ssh nor a registry.
+
+Exit code 0: any one machine can go off with nothing worse than pauses, or nothing has failed in the drill or trial.
+1: otherwise. 3: the check, the drill or the trial could not be made.`,
 		Examples: `waypoint machine check
 			waypoint machine check -json
+			waypoint machine check -trial
 			waypoint machine check -drill`,
 		Flags: f,
 		Run:   o.run,
@@ -61,6 +68,12 @@ Exit code 0: any one machine can go off with nothing worse than pauses, or no re
 }
 
 func (o *checkOptions) run(ctx context.Context, env *cli.Env, _ []string) error {
+	if o.trial && o.drill {
+		return cli.Usagef("use either -trial or -drill")
+	}
+	if o.trial {
+		return o.runTrial(ctx, env)
+	}
 	// If the system names no resolver, the check notes that DNS does not answer.
 	resolvers, err := operator.Resolvers(o.resolver)
 	if err != nil && o.resolver != "" {

@@ -69,3 +69,5 @@ func mountPointOf(dir string) (string, error) {
 		dir = filepath.Dir(dir)
 	}
 }
+
+func unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) }

@@ -23,6 +23,7 @@ func (*image) rescue(*os.File) error                       { return Supported() 
 func (*image) close() error                                { return Supported() }
 func checkOperatorsDir(Config) error                       { return Supported() }
 func flushOnCommit(Config) error                           { return Supported() }
+func unmount(string) error                                 { return Supported() }
 func disksOf(*os.File) (string, error)                     { return "", Supported() }
 func defaultACL(string) ([]byte, error)                    { return nil, Supported() }
 func createSubvolume(*os.File, string) error               { return Supported() }

@@ -86,6 +86,10 @@ func (s *Store) snapshot(from, to string, readOnly bool) error {
 func (s *Store) remove(path string) error {
 	defer s.watchdog.begin()()
 	defer s.noteDeletion()
+	return removeTree(path)
+}
+
+func removeTree(path string) error {
 	parent, err := os.OpenRoot(filepath.Dir(path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

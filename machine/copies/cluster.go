@@ -19,6 +19,7 @@ import (
 type cluster struct {
 	self    string // the name of this machine; empty until a server has answered
 	peers   []*machinepb.Peer
+	addrs   []string // the IP addresses of all machines
 	servers *authorities
 
 	volumes   map[string]*copiespb.Volume // by ID
@@ -30,6 +31,7 @@ type cluster struct {
 func (c *cluster) follow(wish *machinepb.WatchResponse) {
 	c.self = wish.GetMachine().GetName()
 	c.peers = wish.GetPeers()
+	c.addrs = wish.GetMachineAddrs()
 	if c.servers == nil || !slices.EqualFunc(c.servers.certificates, wish.GetAuthorities(), bytes.Equal) {
 		c.servers = &authorities{certificates: wish.GetAuthorities()}
 	}

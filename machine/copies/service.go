@@ -27,6 +27,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/machine/btrfs"
 	"waypoint/machine/pause"
+	"waypoint/machine/trial"
 )
 
 // Config is what a Service needs.
@@ -36,6 +37,8 @@ type Config struct {
 	KeyFile string
 	// HealthFile has the results and the times of the checks for damage. It must be outside of the store.
 	HealthFile string
+	// TrialDir is the directory for trial.New.
+	TrialDir string
 	// CheckInterval is the time between two scrubs, and between two comparisons with a copy. Zero means a week.
 	CheckInterval time.Duration
 	// BootID is the kernel's ID of the running boot, as the machine's facts have it.
@@ -76,6 +79,9 @@ type Service struct {
 
 	checkpoints sync.Map // by project and workspace: a channel that is closed when the next checkpoint may begin
 
+	trial      *trial.Machine
+	trialRound shared[[]byte] // what this machine has written in the running trial
+
 	opening sync.Mutex // held while the store is opened
 	own     shared[own]
 	isHung  shared[bool]
@@ -99,6 +105,7 @@ func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, paths: paths(cfg.Links), comparing: make(chan struct{}, 1)}
 	s.health = loadHealth(cfg.HealthFile, cfg.Logger)
 	s.pool = link.NewPool(func() *tls.Certificate { return s.own.get().certificate })
+	s.trial = trial.New(cfg.TrialDir, &trialVolume{service: s})
 	s.cfg.Store.OnHang = s.isHung.set
 	s.loadCertificate()
 	s.facts.set(s.measureStore())
@@ -114,7 +121,7 @@ func (s *Service) Follow(wish *machinepb.WatchResponse) {
 func (s *Service) Run(ctx context.Context) error {
 	defer s.pool.Close()
 	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore, s.evictSnapshots,
-		s.cfg.Pauser.Run)
+		s.cfg.Pauser.Run, s.trial.Run)
 	if store := s.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}

@@ -151,12 +151,15 @@ func dial(ctx context.Context, e Endpoint) error {
 		return nil
 	}
 	answer := make([]byte, len(e.Greeting))
+	received := 0
 	for {
 		if e.Network == "udp" {
 			_, _ = io.WriteString(conn, question) // The read fails too.
+			received = 0
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(resendAfter))
-		_, err := io.ReadFull(conn, answer)
+		n, err := io.ReadFull(conn, answer[received:])
+		received += n
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil:
 			continue
@@ -173,6 +176,8 @@ func describeFailure(err error) string {
 	switch {
 	case err == nil:
 		return ""
+	case errors.As(err, new(*net.DNSError)):
+		return "the name is not found"
 	case errors.As(err, &errno):
 		return errno.Error()
 	case errors.As(err, &netErr) && netErr.Timeout():

@@ -11,8 +11,10 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/usagepb"
+	"waypoint/internal/link"
 	"waypoint/rpc/call"
 )
 
@@ -36,6 +38,8 @@ type Config struct {
 	Usage func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error)
 	// Servers returns the addresses of the cluster's servers.
 	Servers func() []string
+	// Link returns a client for a machine service.
+	Link func(link.Target) (linkpb.LinkServiceClient, error)
 	// Now returns the cluster's time.
 	Now func() time.Time
 }

@@ -1,0 +1,33 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/machinepb"
+	"waypoint/errs"
+)
+
+// Try has a server try the machines that are up, and the required ones. A machine that fails is no error. Servers that
+// are too old result in errs.Unimplemented.
+func Try(
+	ctx context.Context, conn grpc.ClientConnInterface, progress Progress, required ...string,
+) (*machinepb.TrialResult, error) {
+	stream, err := machinepb.NewMachineServiceClient(conn).Trial(ctx, &machinepb.TrialRequest{Required: required})
+	for err == nil {
+		var response *machinepb.TrialResponse
+		response, err = stream.Recv()
+		if response.GetResult() != nil {
+			return response.GetResult(), nil
+		}
+		if err == nil {
+			progress("", response.GetProgress())
+		}
+	}
+	if errs.Is(err, errs.Unimplemented) {
+		return nil, errs.New(errs.Unimplemented, `the servers are too old to try machines: run "waypoint machine upgrade"`)
+	}
+	return nil, fmt.Errorf("try the machines: %w", err)
+}

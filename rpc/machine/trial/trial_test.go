@@ -1,0 +1,92 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"pgregory.net/rapid"
+
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+)
+
+// service is a machine service with its one stream.
+type service struct {
+	linkpb.LinkServiceClient
+	grpc.ClientStream
+	fails func(*linkpb.TrialRequest) []*linkpb.TrialResponse_Failure
+	err   error
+	last  *linkpb.TrialRequest
+}
+
+func (s *service) Trial(context.Context, ...grpc.CallOption) (linkpb.LinkService_TrialClient, error) {
+	return s, nil
+}
+
+func (s *service) Send(r *linkpb.TrialRequest) error {
+	s.last = r
+	return nil
+}
+
+func (s *service) Recv() (*linkpb.TrialResponse, error) {
+	if s.fails == nil {
+		return &linkpb.TrialResponse{}, s.err
+	}
+	return &linkpb.TrialResponse{Failures: s.fails(s.last)}, nil
+}
+
+func try(ctx context.Context, services ...*service) *machinepb.TrialResult {
+	var machines []Machine
+	for i, s := range services {
+		machines = append(machines, Machine{
+			Name: fmt.Sprint(i), Ports: []string{"port"}, Copies: true, Builds: true, Joins: true, Manages: true,
+			Connect: func() (linkpb.LinkServiceClient, error) { return s, nil },
+		})
+	}
+	result := &machinepb.TrialResult{}
+	Run(ctx, machines, result, func(string) {})
+	return result
+}
+
+func TestOnlyTheMachineWithTheBrokenNetworkIsBlamed(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		services := make([]*service, rapid.IntRange(3, 7).Draw(t, "machines"))
+		broken := fmt.Sprint(rapid.IntRange(0, len(services)-1).Draw(t, "broken"))
+		direction := rapid.SampledFrom([]string{"in", "out", "both"}).Draw(t, "direction")
+		at := rapid.SampledFrom([]step{linkpb.TrialRequest_STEP_PORTS, linkpb.TrialRequest_STEP_REACH}).Draw(t, "step")
+		for i := range services {
+			services[i] = &service{fails: func(r *linkpb.TrialRequest) (failures []*linkpb.TrialResponse_Failure) {
+				for _, target := range r.GetTargets() {
+					from, to := fmt.Sprint(i), target.GetMachine()
+					isDropped := from == broken && direction != "in" || to == broken && direction != "out"
+					if isDropped && from != to && r.GetStep() == at {
+						failures = append(failures, &linkpb.TrialResponse_Failure{Peer: to, Text: "no answer of " + to})
+					}
+				}
+				return failures
+			}}
+		}
+		result := try(t.Context(), services...)
+		if result.GetPassed() || len(result.GetFailures()) != 1 || result.GetFailures()[0].GetMachine() != broken {
+			t.Fatalf("got %v", result)
+		}
+		if slices.ContainsFunc(services, func(s *service) bool { return s.last.GetStep() != linkpb.TrialRequest_STEP_END }) {
+			t.Fatal("a machine was not asked to clean up")
+		}
+	})
+}
+
+func TestAnOldMachineIsSkippedAndASilentOneFails(t *testing.T) {
+	for code, passes := range map[codes.Code]bool{codes.Unimplemented: true, codes.Unavailable: false} {
+		result := try(t.Context(), &service{err: status.Error(code, "no")}, &service{})
+		isSkipped := len(result.GetSkipped()) == 1
+		if result.GetPassed() != passes || isSkipped != passes || !slices.Equal(result.GetTried(), []string{"1"}) {
+			t.Errorf("%s: got %v", code, result)
+		}
+	}
+}
