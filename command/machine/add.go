@@ -16,7 +16,7 @@ func AddCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Add machines to the cluster",
 		Args:     "[USER@]HOST...",
-		Help: `It checks and sets up each machine as "waypoint machine init" does. A machine gets a server while the
+		Help: `It checks, sets up and tries each machine as "waypoint machine init" does. A machine gets a server while the
 cluster has fewer servers than it should, and is otherwise a worker, which runs only apps and builds. The cluster then
 gives the machine its share of the instances.
 
@@ -39,6 +39,9 @@ After an interrupt or a failure, the same command goes on.`,
 					return err
 				}
 				if err := saveAddrs(env, conn.Dialed.CA, procedure.AddAddrs(result.Addrs...)); err != nil {
+					return err
+				}
+				if err := tryAfterSetup(ctx, env, cc, s.Plan); err != nil {
 					return err
 				}
 				return reportSetup(env, result, "", conn.JSON)

@@ -20,7 +20,7 @@ import (
 
 const initHelp = `It reaches the machines with your ssh, as root or as a user with sudo. It checks all of them, shows
 its plan, and asks before it changes anything. It then installs Docker and Waypoint, creates the cluster with a private
-network for its containers, and logs you in.
+network for its containers, and logs you in. It ends with the trial of "waypoint machine check -trial".
 
 After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
 data and settings: name all of them.
@@ -96,6 +96,9 @@ func InitCommand() *cli.Command {
 			}
 			result, err := apply.apply(ctx, env, s, asJSON)
 			if result == nil {
+				return err
+			}
+			if err := tryAfterSetup(ctx, env, s.Conn(), s.Plan); err != nil {
 				return err
 			}
 			reportErr := reportSetup(env, result, logins.name, asJSON)

@@ -77,6 +77,9 @@ func (r *restoreFlags) run(
 	if result == nil {
 		return err
 	}
+	if err := tryAfterSetup(ctx, env, s.Conn(), s.Plan); err != nil {
+		return err
+	}
 	report := restoreOutput{setupOutput: newSetupOutput(result, logins.name), Trial: r.Trial}
 	cluster := restore.Cluster{Conn: s.Conn(), Options: r.Options, Progress: options.Progress}
 	report.Sites, err = cluster.RestoreSites(ctx)

@@ -68,7 +68,7 @@ func (r *lifecycleRun) run(
 		if err != nil {
 			return err
 		}
-		return r.finish(result)
+		return r.finish(ctx, result)
 	})
 }
 
@@ -145,15 +145,23 @@ type lifecycleOutput struct {
 	Todo []*lifecycle.Todo `json:"todo"`
 }
 
-// finish prints the result and what is left for the user to do.
-func (r *lifecycleRun) finish(result *procedure.Result) error {
+// finish tries a successor, and prints the result and what is left for the user to do.
+func (r *lifecycleRun) finish(ctx context.Context, result *procedure.Result) error {
+	var trialErr error
 	if result.Successor != nil {
-		showResult(r.text(), result.Successor)
+		// The trial comes after the removal, because the old machine may be the one that would fail it.
+		trialErr = tryAfterSetup(ctx, r.env, r.Conn, result.Successor.Plan)
+		if trialErr == nil {
+			showResult(r.text(), result.Successor)
+		}
 	}
 	text := "\n" + output.Wrap(result.Text, "", planWidth) + todoText(result.Todos)
 	_, err := io.WriteString(output.Escaping(r.text()), text)
 	if err == nil && r.conn.JSON {
 		err = output.Value(r.env.Stdout, lifecycleOutput{Summary: result.Plan, Todo: result.Todos})
+	}
+	if trialErr != nil {
+		return trialErr
 	}
 	if err == nil && len(result.Todos) > 0 {
 		return cli.ExitCode(exitTodo)
