@@ -9,7 +9,7 @@ import (
 	"waypoint/api/machinepb"
 )
 
-const largePacketsRemedy = `lower the MTU of its network interface to what the network carries, ` +
+const largePacketsRemedy = `lower the MTU of the network interface on all machines to what the network carries, ` +
 	`which "ping -M do -s SIZE" shows, and let ICMP pass the firewalls`
 
 func remedy(s step) string {
