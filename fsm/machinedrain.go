@@ -197,8 +197,9 @@ func noteBoot(o *op, row *machinepb.Machine) {
 	boot := row.GetFacts().GetBootId()
 	switch {
 	case drain == nil, drain.GetBootId() == boot, drain.GetPhase() == resuming:
-	case drain.GetReason() == forManual, drain.GetStays():
-		// The machine's server and runner have started anew, so the leader drains them again.
+	case drain.GetReason() == forManual, drain.GetStays(), drain.Installs():
+		// The machine's server and runner have started anew, so the leader drains them again. A machine that was
+		// installing updates may have only half of them.
 		drain.Reason = forManual
 		drain.Stays = false
 		drain.BootId = boot
@@ -216,6 +217,10 @@ func machineResume(o *op, c *commandpb.MachineResume) (*commandpb.Result, error)
 	}
 	if old.GetDrain() == nil || old.GetDrain().GetPhase() == resuming {
 		return unchanged(old.GetName()), nil
+	}
+	if old.GetDrain().Installs() {
+		return nil, errs.New(errs.Conflict, "machine %s is installing updates, and resumes by itself: "+
+			`"waypoint machine patch" shows the progress`, old.GetName())
 	}
 	resume(o, old)
 	return done(old.GetName()), nil

@@ -241,7 +241,17 @@ func TestARestoreLeavesMachinesAlone(t *testing.T) {
 func (d drawer) machines() proto.Message {
 	name := d.id("m")
 	switch pick(d, "machine", "register", "register", "drain", "drain", "progress", "report", "resume", "remove", "set",
-		"label", "allow") {
+		"label", "allow", "patch", "advance", "cancel") {
+	case "patch":
+		return &commandpb.PatchStart{Id: d.id("round"), Names: []string{name}}
+	case "advance":
+		old := d.m.store.Read().PatchRound()
+		return &commandpb.PatchAdvance{Round: &machinepb.PatchRound{
+			Id: old.GetId(), Revision: old.GetRevision(), Machine: name, DrainId: d.id("drain"),
+			Stage: pick[machinepb.PatchRound_Stage](d, "stage", 1, 2, 3, 4, 7),
+		}}
+	case "cancel":
+		return &commandpb.PatchCancel{}
 	case "register":
 		command := registration(name, pick(d, "addr", 1, 2, 3, 4))
 		command.Machine.Server = pick(d, "server", "", "one")
@@ -256,7 +266,8 @@ func (d drawer) machines() proto.Message {
 			Name: name, DrainId: drain.GetId(), Phase: drain.GetPhase(), Done: pick(d, "done", true, false), Error: d.failure(),
 		}
 	case "report":
-		return &commandpb.MachineReport{Facts: &machinepb.Facts{BootId: d.id("boot"), PublicKey: []byte(d.id("key"))}}
+		facts := &machinepb.Facts{BootId: d.id("boot"), PublicKey: []byte(d.id("key")), Packages: &machinepb.Packages{}}
+		return &commandpb.MachineReport{Facts: facts}
 	case "resume":
 		return &commandpb.MachineResume{Name: name}
 	case "label":

@@ -27,6 +27,9 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 	if change != nil && change.Remote != nil {
 		row.Remote = change.GetRemote()
 	}
+	if change != nil && change.PatchWindow != nil && o.active(nodeVersion6) {
+		row.PatchWindow = change.GetPatchWindow()
+	}
 	row.Servers = cmp.Or(change.GetServers(), old.GetServers())
 	row.VolumeCopies = cmp.Or(change.GetVolumeCopies(), old.GetVolumeCopies())
 	row.Network = cmp.Or(change.GetNetwork(), old.GetNetwork())

@@ -28,6 +28,7 @@ func recoverCluster(o *op, c *commandpb.Recover) (*commandpb.Result, error) {
 	}
 	recoverSchedules(o)
 	recoverCopies(o)
+	recoverPatchRound(o)
 	recoverDrain(o, c.GetNode().GetName())
 	o.SetCluster(meta.ClusterID, c.GetEpoch(), meta.NodeVersion)
 	if err := addMember(o, c.GetNode()); err != nil {

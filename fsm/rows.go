@@ -70,6 +70,8 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 		return &commandpb.Rows{UrlSettings: tx.URLSettings()}
 	case *commandpb.Command_MachineSettingsSet, *commandpb.Command_MachineLabel:
 		return &commandpb.Rows{MachineSettings: tx.MachineSettings()}
+	case *commandpb.Command_PatchStart, *commandpb.Command_PatchCancel:
+		return &commandpb.Rows{PatchRound: tx.PatchRound()}
 	case *commandpb.Command_MachineRegister:
 		return &commandpb.Rows{Machine: tx.Machine(kind.MachineRegister.GetMachine().GetName())}
 	case *commandpb.Command_MachineDrain:

@@ -284,6 +284,9 @@ type Command struct {
 	//	*Command_MachineDrain
 	//	*Command_MachineResume
 	//	*Command_MachineProgress
+	//	*Command_PatchStart
+	//	*Command_PatchCancel
+	//	*Command_PatchAdvance
 	//	*Command_CopiesProvide
 	//	*Command_CopiesReport
 	//	*Command_CopiesConfirmers
@@ -1415,6 +1418,33 @@ func (x *Command) GetMachineProgress() *MachineProgress {
 	return nil
 }
 
+func (x *Command) GetPatchStart() *PatchStart {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PatchStart); ok {
+			return x.PatchStart
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPatchCancel() *PatchCancel {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PatchCancel); ok {
+			return x.PatchCancel
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPatchAdvance() *PatchAdvance {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PatchAdvance); ok {
+			return x.PatchAdvance
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCopiesProvide() *CopiesProvide {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CopiesProvide); ok {
@@ -2099,6 +2129,18 @@ type Command_MachineProgress struct {
 	MachineProgress *MachineProgress `protobuf:"bytes,266,opt,name=machine_progress,json=machineProgress,proto3,oneof"` // 5
 }
 
+type Command_PatchStart struct {
+	PatchStart *PatchStart `protobuf:"bytes,830,opt,name=patch_start,json=patchStart,proto3,oneof"` // 6
+}
+
+type Command_PatchCancel struct {
+	PatchCancel *PatchCancel `protobuf:"bytes,831,opt,name=patch_cancel,json=patchCancel,proto3,oneof"` // 6
+}
+
+type Command_PatchAdvance struct {
+	PatchAdvance *PatchAdvance `protobuf:"bytes,832,opt,name=patch_advance,json=patchAdvance,proto3,oneof"` // 6
+}
+
 type Command_CopiesProvide struct {
 	CopiesProvide *CopiesProvide `protobuf:"bytes,270,opt,name=copies_provide,json=copiesProvide,proto3,oneof"` // 5
 }
@@ -2426,6 +2468,12 @@ func (*Command_MachineDrain) isCommand_Kind() {}
 func (*Command_MachineResume) isCommand_Kind() {}
 
 func (*Command_MachineProgress) isCommand_Kind() {}
+
+func (*Command_PatchStart) isCommand_Kind() {}
+
+func (*Command_PatchCancel) isCommand_Kind() {}
+
+func (*Command_PatchAdvance) isCommand_Kind() {}
 
 func (*Command_CopiesProvide) isCommand_Kind() {}
 
@@ -2990,6 +3038,7 @@ type Rows struct {
 	Predecessor     *projectpb.Predecessor   `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	Machine         *machinepb.Machine       `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	MachineSettings *machinepb.Settings      `protobuf:"bytes,261,opt,name=machine_settings,json=machineSettings,proto3" json:"machine_settings,omitempty"`
+	PatchRound      *machinepb.PatchRound    `protobuf:"bytes,830,opt,name=patch_round,json=patchRound,proto3" json:"patch_round,omitempty"`
 	Copies          []*copiespb.Volume       `protobuf:"bytes,270,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3147,6 +3196,13 @@ func (x *Rows) GetMachine() *machinepb.Machine {
 func (x *Rows) GetMachineSettings() *machinepb.Settings {
 	if x != nil {
 		return x.MachineSettings
+	}
+	return nil
+}
+
+func (x *Rows) GetPatchRound() *machinepb.PatchRound {
+	if x != nil {
+		return x.PatchRound
 	}
 	return nil
 }
@@ -10915,6 +10971,158 @@ func (x *MachineResume) GetName() string {
 	return ""
 }
 
+// PatchStart starts a round of patching. It is refused while another round runs.
+type PatchStart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Names         []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	WindowEnd     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=window_end,json=windowEnd,proto3" json:"window_end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PatchStart) Reset() {
+	*x = PatchStart{}
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PatchStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PatchStart) ProtoMessage() {}
+
+func (x *PatchStart) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
+func (*PatchStart) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *PatchStart) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PatchStart) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *PatchStart) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *PatchStart) GetWindowEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.WindowEnd
+	}
+	return nil
+}
+
+// PatchCancel lets a round begin no further machine. If no round runs, it forgets the failure of the last one.
+type PatchCancel struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PatchCancel) Reset() {
+	*x = PatchCancel{}
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PatchCancel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PatchCancel) ProtoMessage() {}
+
+func (x *PatchCancel) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
+func (*PatchCancel) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+}
+
+// PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
+type PatchAdvance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// round is the new row, with the revision of the row that it replaces.
+	Round         *machinepb.PatchRound `protobuf:"bytes,1,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PatchAdvance) Reset() {
+	*x = PatchAdvance{}
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PatchAdvance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PatchAdvance) ProtoMessage() {}
+
+func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
+func (*PatchAdvance) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+}
+
+func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
 // MachineProgress is the leader's report about a machine.
 type MachineProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -10935,7 +11143,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10947,7 +11155,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10960,7 +11168,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11024,7 +11232,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11036,7 +11244,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11049,7 +11257,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11076,7 +11284,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11088,7 +11296,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11101,7 +11309,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11121,7 +11329,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11133,7 +11341,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11146,7 +11354,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11166,7 +11374,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11178,7 +11386,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11191,7 +11399,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11211,7 +11419,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11223,7 +11431,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11236,7 +11444,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11256,7 +11464,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11268,7 +11476,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11281,7 +11489,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11303,7 +11511,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11315,7 +11523,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11328,7 +11536,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11356,7 +11564,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11368,7 +11576,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11381,7 +11589,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -11412,7 +11620,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11424,7 +11632,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11437,7 +11645,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11471,7 +11679,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11483,7 +11691,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11496,7 +11704,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11516,7 +11724,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11528,7 +11736,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11541,7 +11749,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11567,7 +11775,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11579,7 +11787,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11592,7 +11800,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11633,7 +11841,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11645,7 +11853,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11686,7 +11894,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11698,7 +11906,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11739,10 +11947,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd5O\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa4Q\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11888,7 +12096,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
 	"\rmachine_drain\x18\x88\x02 \x01(\v2\x1e.waypoint.command.MachineDrainH\x00R\fmachineDrain\x12I\n" +
 	"\x0emachine_resume\x18\x89\x02 \x01(\v2\x1f.waypoint.command.MachineResumeH\x00R\rmachineResume\x12O\n" +
-	"\x10machine_progress\x18\x8a\x02 \x01(\v2!.waypoint.command.MachineProgressH\x00R\x0fmachineProgress\x12I\n" +
+	"\x10machine_progress\x18\x8a\x02 \x01(\v2!.waypoint.command.MachineProgressH\x00R\x0fmachineProgress\x12@\n" +
+	"\vpatch_start\x18\xbe\x06 \x01(\v2\x1c.waypoint.command.PatchStartH\x00R\n" +
+	"patchStart\x12C\n" +
+	"\fpatch_cancel\x18\xbf\x06 \x01(\v2\x1d.waypoint.command.PatchCancelH\x00R\vpatchCancel\x12F\n" +
+	"\rpatch_advance\x18\xc0\x06 \x01(\v2\x1e.waypoint.command.PatchAdvanceH\x00R\fpatchAdvance\x12I\n" +
 	"\x0ecopies_provide\x18\x8e\x02 \x01(\v2\x1f.waypoint.command.CopiesProvideH\x00R\rcopiesProvide\x12F\n" +
 	"\rcopies_report\x18\x8f\x02 \x01(\v2\x1e.waypoint.command.CopiesReportH\x00R\fcopiesReport\x12R\n" +
 	"\x11copies_confirmers\x18\x90\x02 \x01(\v2\".waypoint.command.CopiesConfirmersH\x00R\x10copiesConfirmers\x12L\n" +
@@ -11944,7 +12156,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\tunchanged\x18\x06 \x01(\bR\tunchanged\x12*\n" +
 	"\x04rows\x18\a \x01(\v2\x16.waypoint.command.RowsR\x04rows\x12\x12\n" +
 	"\x04more\x18\b \x01(\bR\x04more\x12.\n" +
-	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xa4\b\n" +
+	"\x04lock\x18\t \x01(\v2\x1a.waypoint.lock.TxnResponseR\x04lock\"\xe4\b\n" +
 	"\x04Rows\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\x123\n" +
 	"\aproject\x18\x02 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x127\n" +
@@ -11966,7 +12178,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rnotify_target\x18\x1e \x01(\v2\x17.waypoint.notify.TargetR\fnotifyTarget\x12@\n" +
 	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12F\n" +
-	"\x10machine_settings\x18\x85\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\x0fmachineSettings\x120\n" +
+	"\x10machine_settings\x18\x85\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\x0fmachineSettings\x12>\n" +
+	"\vpatch_round\x18\xbe\x06 \x01(\v2\x1c.waypoint.machine.PatchRoundR\n" +
+	"patchRound\x120\n" +
 	"\x06copies\x18\x8e\x02 \x03(\v2\x17.waypoint.copies.VolumeR\x06copies\"\xf0\x01\n" +
 	"\rDatabaseApply\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x127\n" +
@@ -12523,7 +12737,17 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\"#\n" +
 	"\rMachineResume\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xdf\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x83\x01\n" +
+	"\n" +
+	"PatchStart\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x129\n" +
+	"\n" +
+	"window_end\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\twindowEnd\"\r\n" +
+	"\vPatchCancel\"B\n" +
+	"\fPatchAdvance\x122\n" +
+	"\x05round\x18\x01 \x01(\v2\x1c.waypoint.machine.PatchRoundR\x05round\"\xdf\x01\n" +
 	"\x0fMachineProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\bdrain_id\x18\x02 \x01(\tR\adrainId\x123\n" +
@@ -12585,7 +12809,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 162)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 165)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12732,114 +12956,118 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*MachineReport)(nil),                   // 142: waypoint.command.MachineReport
 	(*MachineDrain)(nil),                    // 143: waypoint.command.MachineDrain
 	(*MachineResume)(nil),                   // 144: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 145: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 146: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 147: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 148: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 149: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 150: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 151: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 152: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 153: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 154: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 155: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 156: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 157: waypoint.command.CopiesAdvance
-	nil,                                     // 158: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 159: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 160: waypoint.command.RestartGrant.Instance
-	nil,                                     // 161: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 162: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 163: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 164: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 165: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 166: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 167: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 168: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 169: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 170: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 171: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 172: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 173: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 174: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 175: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 176: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 177: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 178: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 179: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 180: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 181: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 182: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 183: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 184: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 185: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 186: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 187: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 188: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 189: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 190: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 191: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 192: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 193: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 194: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 195: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 196: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 197: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 198: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 199: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 200: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 201: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 202: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 203: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 204: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 205: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 206: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 207: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 208: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 209: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 210: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 211: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 212: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 213: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 214: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 215: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 216: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 217: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 218: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 219: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 220: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 221: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 222: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 223: waypoint.job.Stage
-	(jobpb.State)(0),                        // 224: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 225: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 226: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 227: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 228: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 229: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 230: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 231: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 232: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 233: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 234: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 235: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 236: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 237: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 238: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 239: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 240: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 241: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 242: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 243: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 244: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 245: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 246: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 247: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 248: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 249: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 250: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 251: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 252: waypoint.copies.Round
+	(*PatchStart)(nil),                      // 145: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 146: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 147: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 148: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 149: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 150: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 151: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 152: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 153: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 154: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 155: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 156: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 157: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 158: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 159: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 160: waypoint.command.CopiesAdvance
+	nil,                                     // 161: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 162: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 163: waypoint.command.RestartGrant.Instance
+	nil,                                     // 164: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 165: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 166: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 167: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 168: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 169: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 170: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 171: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 172: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 173: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 174: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 175: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 176: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 177: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 178: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 179: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 180: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 181: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 182: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 183: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 184: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 185: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 186: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 187: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 188: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 189: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 190: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 191: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 192: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 193: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 194: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 195: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 196: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 197: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 198: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 199: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 200: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 201: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 202: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 203: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 204: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 205: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 206: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 207: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 208: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 209: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 210: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 211: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 212: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 213: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 214: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 215: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 216: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 217: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 218: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 219: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 220: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 221: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 222: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 223: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 224: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 225: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 226: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 227: waypoint.job.Stage
+	(jobpb.State)(0),                        // 228: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 229: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 230: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 231: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 232: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 233: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 234: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 235: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 236: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 237: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 238: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 239: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 240: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 241: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 242: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 243: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 244: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 245: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 246: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 247: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 248: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 249: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 250: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 251: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 252: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 253: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 254: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 255: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 256: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -12958,219 +13186,225 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	142, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
 	143, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
 	144, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	145, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	146, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	147, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	148, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	149, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	150, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	151, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	152, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	156, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	157, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	155, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	154, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	153, // 128: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 129: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	54,  // 130: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 131: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 132: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 133: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 134: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 135: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 136: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 137: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	141, // 138: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	109, // 139: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	110, // 140: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	163, // 141: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	164, // 142: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	165, // 143: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	166, // 144: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	167, // 145: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	168, // 146: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	169, // 147: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	170, // 148: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	12,  // 149: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	171, // 150: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	172, // 151: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	173, // 152: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	174, // 153: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	175, // 154: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	176, // 155: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	177, // 156: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	178, // 157: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	179, // 158: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	180, // 159: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	181, // 160: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	182, // 161: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	183, // 162: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	184, // 163: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	185, // 164: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	186, // 165: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	187, // 166: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	188, // 167: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	189, // 168: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	163, // 169: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	190, // 170: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	172, // 171: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	172, // 172: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	163, // 173: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	163, // 174: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	191, // 175: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	163, // 176: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	20,  // 177: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	192, // 178: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	193, // 179: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	194, // 180: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	195, // 181: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	196, // 182: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	197, // 183: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	30,  // 184: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	172, // 185: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	27,  // 186: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	27,  // 187: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	27,  // 188: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	27,  // 189: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	198, // 190: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 191: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	27,  // 192: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	33,  // 193: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	197, // 194: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	198, // 195: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	173, // 196: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	182, // 197: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	181, // 198: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	199, // 199: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	200, // 200: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	135, // 201: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	176, // 202: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	177, // 203: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	201, // 204: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	197, // 205: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	172, // 206: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	172, // 207: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	158, // 208: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	197, // 209: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	202, // 210: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	202, // 211: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	203, // 212: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	204, // 213: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	205, // 214: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	206, // 215: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	207, // 216: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	208, // 217: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	209, // 218: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	210, // 219: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	210, // 220: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	64,  // 221: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	211, // 222: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	199, // 223: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	175, // 224: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	163, // 225: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	212, // 226: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	199, // 227: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	205, // 228: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	213, // 229: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	71,  // 230: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	214, // 231: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	176, // 232: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	163, // 233: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	177, // 234: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	178, // 235: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	172, // 236: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	163, // 237: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	163, // 238: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	163, // 239: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	179, // 240: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	163, // 241: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	215, // 242: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	216, // 243: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	217, // 244: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	159, // 245: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	160, // 246: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	218, // 247: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	198, // 248: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	219, // 249: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	220, // 250: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	163, // 251: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	221, // 252: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	222, // 253: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	163, // 254: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	223, // 255: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	163, // 256: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	224, // 257: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	225, // 258: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	163, // 259: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	226, // 260: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	191, // 261: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	181, // 262: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	191, // 263: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	163, // 264: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	181, // 265: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	191, // 266: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	191, // 267: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	163, // 268: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	227, // 269: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	191, // 270: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	226, // 271: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	228, // 272: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	111, // 273: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	191, // 274: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	198, // 275: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	198, // 276: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	191, // 277: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	191, // 278: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	229, // 279: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	230, // 280: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	182, // 281: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	200, // 282: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	231, // 283: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	185, // 284: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	232, // 285: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	233, // 286: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	198, // 287: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	198, // 288: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	198, // 289: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	198, // 290: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	198, // 291: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	198, // 292: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	234, // 293: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	235, // 294: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	11,  // 295: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	198, // 296: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	191, // 297: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	198, // 298: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	198, // 299: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	137, // 300: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	236, // 301: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	187, // 302: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	172, // 303: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	237, // 304: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	238, // 305: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	161, // 306: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	239, // 307: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	240, // 308: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	241, // 309: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	242, // 310: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	243, // 311: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	244, // 312: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	245, // 313: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	246, // 314: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	247, // 315: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	163, // 316: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	248, // 317: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	163, // 318: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	249, // 319: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	162, // 320: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	250, // 321: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	251, // 322: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	252, // 323: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	324, // [324:324] is the sub-list for method output_type
-	324, // [324:324] is the sub-list for method input_type
-	324, // [324:324] is the sub-list for extension type_name
-	324, // [324:324] is the sub-list for extension extendee
-	0,   // [0:324] is the sub-list for field type_name
+	148, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	145, // 117: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	146, // 118: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	147, // 119: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	149, // 120: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	150, // 121: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	151, // 122: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	152, // 123: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	153, // 124: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	154, // 125: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	155, // 126: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	159, // 127: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	160, // 128: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	158, // 129: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	157, // 130: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	156, // 131: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 132: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	54,  // 133: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 134: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 135: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 136: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 137: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 138: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 139: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 140: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	141, // 141: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	109, // 142: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	110, // 143: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	166, // 144: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	167, // 145: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	168, // 146: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	169, // 147: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	170, // 148: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	171, // 149: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	172, // 150: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	173, // 151: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	12,  // 152: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	174, // 153: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	175, // 154: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	176, // 155: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	177, // 156: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	178, // 157: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	179, // 158: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	180, // 159: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	181, // 160: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	182, // 161: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	183, // 162: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	184, // 163: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	185, // 164: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	186, // 165: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	187, // 166: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	188, // 167: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	189, // 168: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	190, // 169: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	191, // 170: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	192, // 171: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	193, // 172: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	166, // 173: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	194, // 174: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	175, // 175: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	175, // 176: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	166, // 177: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	166, // 178: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	195, // 179: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	166, // 180: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	20,  // 181: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	196, // 182: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	197, // 183: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	198, // 184: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	199, // 185: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	200, // 186: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	201, // 187: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	30,  // 188: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	175, // 189: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	27,  // 190: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	27,  // 191: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	27,  // 192: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	27,  // 193: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	202, // 194: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 195: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	27,  // 196: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	33,  // 197: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	201, // 198: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	202, // 199: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	176, // 200: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	185, // 201: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	184, // 202: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	203, // 203: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	204, // 204: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	135, // 205: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	179, // 206: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	180, // 207: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	205, // 208: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	201, // 209: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	175, // 210: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	175, // 211: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	161, // 212: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	201, // 213: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	206, // 214: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	206, // 215: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	207, // 216: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	208, // 217: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	209, // 218: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	210, // 219: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	211, // 220: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	212, // 221: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	213, // 222: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	214, // 223: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	214, // 224: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	64,  // 225: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	215, // 226: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	203, // 227: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	178, // 228: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	166, // 229: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	216, // 230: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	203, // 231: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	209, // 232: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	217, // 233: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	71,  // 234: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	218, // 235: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	179, // 236: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	166, // 237: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	180, // 238: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	181, // 239: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	175, // 240: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	166, // 241: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	166, // 242: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	166, // 243: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	182, // 244: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	166, // 245: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	219, // 246: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	220, // 247: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	221, // 248: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	162, // 249: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	163, // 250: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	222, // 251: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	202, // 252: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	223, // 253: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	224, // 254: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	166, // 255: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	225, // 256: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	226, // 257: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	166, // 258: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	227, // 259: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	166, // 260: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	228, // 261: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	229, // 262: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	166, // 263: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	230, // 264: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	195, // 265: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	184, // 266: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	195, // 267: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	166, // 268: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	184, // 269: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	195, // 270: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	195, // 271: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	166, // 272: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	231, // 273: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	195, // 274: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	230, // 275: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	232, // 276: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	111, // 277: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	195, // 278: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	202, // 279: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	202, // 280: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	195, // 281: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	195, // 282: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	233, // 283: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	234, // 284: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	185, // 285: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	204, // 286: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	235, // 287: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	188, // 288: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	236, // 289: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	237, // 290: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	202, // 291: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	202, // 292: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	202, // 293: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	202, // 294: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	202, // 295: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	202, // 296: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	238, // 297: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	239, // 298: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	11,  // 299: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	202, // 300: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	195, // 301: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	202, // 302: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	202, // 303: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	137, // 304: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	240, // 305: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	190, // 306: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	175, // 307: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	241, // 308: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	242, // 309: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	164, // 310: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	243, // 311: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	202, // 312: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	192, // 313: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	244, // 314: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	245, // 315: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	246, // 316: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	247, // 317: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	248, // 318: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	249, // 319: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	250, // 320: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	251, // 321: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	166, // 322: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	252, // 323: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	166, // 324: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	253, // 325: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	165, // 326: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	254, // 327: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	255, // 328: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	256, // 329: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	330, // [330:330] is the sub-list for method output_type
+	330, // [330:330] is the sub-list for method input_type
+	330, // [330:330] is the sub-list for extension type_name
+	330, // [330:330] is the sub-list for extension extendee
+	0,   // [0:330] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -13295,6 +13529,9 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_MachineDrain)(nil),
 		(*Command_MachineResume)(nil),
 		(*Command_MachineProgress)(nil),
+		(*Command_PatchStart)(nil),
+		(*Command_PatchCancel)(nil),
+		(*Command_PatchAdvance)(nil),
 		(*Command_CopiesProvide)(nil),
 		(*Command_CopiesReport)(nil),
 		(*Command_CopiesConfirmers)(nil),
@@ -13334,7 +13571,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   162,
+			NumMessages:   165,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -603,7 +603,7 @@ type Facts struct {
 	// disk_bytes and disk_free_bytes describe the file system that has Docker's data.
 	DiskBytes     uint64 `protobuf:"varint,9,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
 	DiskFreeBytes uint64 `protobuf:"varint,10,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
-	// reboot_required is true if the distribution asks for a reboot after an update.
+	// reboot_required is true if a newer kernel is installed, or if the distribution asks for a reboot.
 	RebootRequired bool `protobuf:"varint,11,opt,name=reboot_required,json=rebootRequired,proto3" json:"reboot_required,omitempty"`
 	// public_key is the machine's WireGuard key. The private key never leaves the machine.
 	PublicKey []byte `protobuf:"bytes,12,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
@@ -635,7 +635,9 @@ type Facts struct {
 	// incidents are those of the last hour, the oldest first. A restart of the machine service forgets them.
 	Incidents []*Incident `protobuf:"bytes,58,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	// limits is unset if the machine service does not look after them, as in release 0.3.
-	Limits        *Limits `protobuf:"bytes,59,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits *Limits `protobuf:"bytes,59,opt,name=limits,proto3" json:"limits,omitempty"`
+	// packages is unset if the machine cannot be patched: it lacks APT, or has release 0.3. Only admins see it.
+	Packages      *Packages `protobuf:"bytes,830,opt,name=packages,proto3" json:"packages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,6 +850,13 @@ func (x *Facts) GetIncidents() []*Incident {
 func (x *Facts) GetLimits() *Limits {
 	if x != nil {
 		return x.Limits
+	}
+	return nil
+}
+
+func (x *Facts) GetPackages() *Packages {
+	if x != nil {
+		return x.Packages
 	}
 	return nil
 }
@@ -1150,7 +1159,9 @@ type Drain struct {
 	// REASON_MANUAL, and does not resume the machine.
 	Stays bool `protobuf:"varint,9,opt,name=stays,proto3" json:"stays,omitempty"`
 	// force is true if the drain waits only for a limited time for whatever should take over the machine's work.
-	Force         bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
+	// patch is true while the reboot waits for the machine service to install updates. Since node version 6.
+	Patch         bool `protobuf:"varint,11,opt,name=patch,proto3" json:"patch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1255,6 +1266,13 @@ func (x *Drain) GetForce() bool {
 	return false
 }
 
+func (x *Drain) GetPatch() bool {
+	if x != nil {
+		return x.Patch
+	}
+	return false
+}
+
 // Settings apply to all machines of a cluster.
 type Settings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1272,7 +1290,9 @@ type Settings struct {
 	// labels has the machines that have labels, sorted by name. They are here because a machine need not be registered.
 	Labels []*Labels `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	// port_ranges are the ports that apps may publish. They are sorted, and neither overlap nor touch.
-	PortRanges    []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
+	PortRanges []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
+	// patch_window is when the leader begins to patch the machines each week, such as "sun 03:00 UTC". It may be empty.
+	PatchWindow   string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3" json:"patch_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1361,6 +1381,13 @@ func (x *Settings) GetPortRanges() []*portpb.Range {
 		return x.PortRanges
 	}
 	return nil
+}
+
+func (x *Settings) GetPatchWindow() string {
+	if x != nil {
+		return x.PatchWindow
+	}
+	return ""
 }
 
 // Labels are what an admin says about a machine, for the placement of apps.
@@ -1846,13 +1873,15 @@ func (x *GetSettingsResponse) GetSettings() *Settings {
 
 // SetSettingsRequest changes only the fields that are set.
 type SetSettingsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Remote        *bool                  `protobuf:"varint,1,opt,name=remote,proto3,oneof" json:"remote,omitempty"`
-	Network       Network                `protobuf:"varint,2,opt,name=network,proto3,enum=waypoint.machine.Network" json:"network,omitempty"`
-	MeshPrefix    string                 `protobuf:"bytes,3,opt,name=mesh_prefix,json=meshPrefix,proto3" json:"mesh_prefix,omitempty"`
-	MeshPort      uint32                 `protobuf:"varint,4,opt,name=mesh_port,json=meshPort,proto3" json:"mesh_port,omitempty"`
-	Servers       uint32                 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
-	VolumeCopies  uint32                 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Remote       *bool                  `protobuf:"varint,1,opt,name=remote,proto3,oneof" json:"remote,omitempty"`
+	Network      Network                `protobuf:"varint,2,opt,name=network,proto3,enum=waypoint.machine.Network" json:"network,omitempty"`
+	MeshPrefix   string                 `protobuf:"bytes,3,opt,name=mesh_prefix,json=meshPrefix,proto3" json:"mesh_prefix,omitempty"`
+	MeshPort     uint32                 `protobuf:"varint,4,opt,name=mesh_port,json=meshPort,proto3" json:"mesh_port,omitempty"`
+	Servers      uint32                 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
+	VolumeCopies uint32                 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
+	// An empty patch_window turns the window off. Since node version 6.
+	PatchWindow   *string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3,oneof" json:"patch_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1927,6 +1956,13 @@ func (x *SetSettingsRequest) GetVolumeCopies() uint32 {
 		return x.VolumeCopies
 	}
 	return 0
+}
+
+func (x *SetSettingsRequest) GetPatchWindow() string {
+	if x != nil && x.PatchWindow != nil {
+		return *x.PatchWindow
+	}
+	return ""
 }
 
 type SetSettingsResponse struct {
@@ -2318,7 +2354,9 @@ type ListResponse struct {
 	// check is what Check returns, if it was requested.
 	Check *CheckResponse `protobuf:"bytes,3,opt,name=check,proto3" json:"check,omitempty"`
 	// causes are sorted by machine. A machine has at most one.
-	Causes        []*deploymentpb.Cause `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`
+	Causes []*deploymentpb.Cause `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`
+	// patch_round is the current or the last round. Only admins see it.
+	PatchRound    *PatchRound `protobuf:"bytes,830,opt,name=patch_round,json=patchRound,proto3" json:"patch_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2377,6 +2415,13 @@ func (x *ListResponse) GetCheck() *CheckResponse {
 func (x *ListResponse) GetCauses() []*deploymentpb.Cause {
 	if x != nil {
 		return x.Causes
+	}
+	return nil
+}
+
+func (x *ListResponse) GetPatchRound() *PatchRound {
+	if x != nil {
+		return x.PatchRound
 	}
 	return nil
 }
@@ -3077,7 +3122,9 @@ type WatchResponse struct {
 	// keep_offline says that containers may start which must reach nothing outside, from their first packet on.
 	KeepOffline bool `protobuf:"varint,650,opt,name=keep_offline,json=keepOffline,proto3" json:"keep_offline,omitempty"`
 	// largest_bytes has the values of all machines' Limits that are not 0. These containers may move to this machine.
-	LargestBytes  []uint64 `protobuf:"varint,69,rep,packed,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
+	LargestBytes []uint64 `protobuf:"varint,69,rep,packed,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
+	// patch_round_id is set while a round has yet to patch the machine. The service then looks for updates once.
+	PatchRoundId  string `protobuf:"bytes,830,opt,name=patch_round_id,json=patchRoundId,proto3" json:"patch_round_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3203,6 +3250,13 @@ func (x *WatchResponse) GetLargestBytes() []uint64 {
 	return nil
 }
 
+func (x *WatchResponse) GetPatchRoundId() string {
+	if x != nil {
+		return x.PatchRoundId
+	}
+	return ""
+}
+
 // Peer is another machine of the cluster.
 type Peer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -3304,7 +3358,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x04\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -3325,7 +3379,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
 	"\x04lost\x18\x0f \x01(\bR\x04lost\x120\n" +
-	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xe6\a\n" +
+	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\x9f\b\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -3357,7 +3411,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bconfines\x189 \x01(\bR\bconfines\x12$\n" +
 	"\rkeeps_offline\x18\x8a\x05 \x01(\bR\fkeepsOffline\x12>\n" +
 	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +
-	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limitsB\x0e\n" +
+	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limits\x127\n" +
+	"\bpackages\x18\xbe\x06 \x01(\v2\x1a.waypoint.machine.PackagesR\bpackagesB\x0e\n" +
 	"\f_cpu_percent\"\x94\x01\n" +
 	"\x06Limits\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x01(\x04R\vmemoryBytes\x12!\n" +
@@ -3394,7 +3449,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x125\n" +
 	"\bpause_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\apauseAt\x12*\n" +
 	"\x11resume_free_bytes\x18\x03 \x01(\x04R\x0fresumeFreeBytes\x12\x19\n" +
-	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xbd\x04\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xd3\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -3407,7 +3462,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05error\x18\b \x01(\tR\x05error\x12\x14\n" +
 	"\x05stays\x18\t \x01(\bR\x05stays\x12\x14\n" +
 	"\x05force\x18\n" +
-	" \x01(\bR\x05force\"o\n" +
+	" \x01(\bR\x05force\x12\x14\n" +
+	"\x05patch\x18\v \x01(\bR\x05patch\"o\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_MANUAL\x10\x01\x12\x11\n" +
@@ -3418,7 +3474,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\xbd\x02\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\xe1\x02\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3429,7 +3485,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x120\n" +
 	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x125\n" +
 	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
-	"portRanges\"\x9b\x01\n" +
+	"portRanges\x12\"\n" +
+	"\fpatch_window\x18\xbe\x06 \x01(\tR\vpatchWindow\"\x9b\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
 	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
@@ -3483,7 +3540,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\"\x14\n" +
 	"\x12GetSettingsRequest\"M\n" +
 	"\x13GetSettingsResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xee\x01\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xa8\x02\n" +
 	"\x12SetSettingsRequest\x12\x1b\n" +
 	"\x06remote\x18\x01 \x01(\bH\x00R\x06remote\x88\x01\x01\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3491,8 +3548,10 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"meshPrefix\x12\x1b\n" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
-	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopiesB\t\n" +
-	"\a_remote\"M\n" +
+	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x12'\n" +
+	"\fpatch_window\x18\xbe\x06 \x01(\tH\x01R\vpatchWindow\x88\x01\x01B\t\n" +
+	"\a_remoteB\x0f\n" +
+	"\r_patch_window\"M\n" +
 	"\x13SetSettingsResponse\x126\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"m\n" +
 	"\x0fRegisterRequest\x123\n" +
@@ -3515,12 +3574,14 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rLabelResponse\x120\n" +
 	"\x06labels\x18\x01 \x01(\v2\x18.waypoint.machine.LabelsR\x06labels\"#\n" +
 	"\vListRequest\x12\x14\n" +
-	"\x05check\x18\x01 \x01(\bR\x05check\"\xe7\x01\n" +
+	"\x05check\x18\x01 \x01(\bR\x05check\"\xa7\x02\n" +
 	"\fListResponse\x124\n" +
 	"\bmachines\x18\x01 \x03(\v2\x18.waypoint.machine.StatusR\bmachines\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x125\n" +
 	"\x05check\x18\x03 \x01(\v2\x1f.waypoint.machine.CheckResponseR\x05check\x122\n" +
-	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\"\x0e\n" +
+	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\x12>\n" +
+	"\vpatch_round\x18\xbe\x06 \x01(\v2\x1c.waypoint.machine.PatchRoundR\n" +
+	"patchRound\"\x0e\n" +
 	"\fCheckRequest\"\xc5\x01\n" +
 	"\rCheckResponse\x123\n" +
 	"\bmachines\x18\x01 \x03(\v2\x17.waypoint.machine.CheckR\bmachines\x125\n" +
@@ -3556,7 +3617,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xa1\x04\n" +
+	"\fWatchRequest\"\xc8\x04\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -3570,7 +3631,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rmachine_addrs\x189 \x03(\tR\fmachineAddrs\x12!\n" +
 	"\fserver_ports\x18: \x03(\rR\vserverPorts\x12\"\n" +
 	"\fkeep_offline\x18\x8a\x05 \x01(\bR\vkeepOffline\x12#\n" +
-	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\"\xb5\x01\n" +
+	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\x12%\n" +
+	"\x0epatch_round_id\x18\xbe\x06 \x01(\tR\fpatchRoundId\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
@@ -3583,7 +3645,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
-	"\fNETWORK_MESH\x10\x022\xe4\b\n" +
+	"\fNETWORK_MESH\x10\x022\xbb\t\n" +
 	"\x0eMachineService\x12i\n" +
 	"\vGetSettings\x12$.waypoint.machine.GetSettingsRequest\x1a%.waypoint.machine.GetSettingsResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12g\n" +
@@ -3604,6 +3666,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05Drain\x12\x1e.waypoint.machine.DrainRequest\x1a\x1f.waypoint.machine.DrainResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\a\x10\x02(\b\x12X\n" +
 	"\x06Resume\x12\x1f.waypoint.machine.ResumeRequest\x1a .waypoint.machine.ResumeResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12U\n" +
+	"\x05Patch\x12\x1e.waypoint.machine.PatchRequest\x1a\x1f.waypoint.machine.PatchResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12X\n" +
 	"\x06Report\x12\x1f.waypoint.machine.ReportRequest\x1a .waypoint.machine.ReportResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\a\x10\x02(\b\x12Y\n" +
@@ -3678,10 +3742,14 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
 	(*versionpb.Build)(nil),       // 51: waypoint.version.Build
 	(*copiespb.StoreFacts)(nil),   // 52: waypoint.copies.StoreFacts
-	(*apppb.Ref)(nil),             // 53: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 54: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 55: waypoint.deployment.Cause
-	(*copiespb.Volume)(nil),       // 56: waypoint.copies.Volume
+	(*Packages)(nil),              // 53: waypoint.machine.Packages
+	(*apppb.Ref)(nil),             // 54: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 55: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 56: waypoint.deployment.Cause
+	(*PatchRound)(nil),            // 57: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),       // 58: waypoint.copies.Volume
+	(*PatchRequest)(nil),          // 59: waypoint.machine.PatchRequest
+	(*PatchResponse)(nil),         // 60: waypoint.machine.PatchResponse
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
@@ -3694,82 +3762,86 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	52, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	10, // 8: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
 	9,  // 9: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	50, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
-	1,  // 11: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
-	2,  // 12: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	53, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
-	11, // 14: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
-	50, // 15: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
-	3,  // 16: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 17: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	50, // 18: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	50, // 19: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 20: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	14, // 21: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	54, // 22: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	46, // 23: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	7,  // 24: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	47, // 25: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	16, // 26: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	48, // 27: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	53, // 28: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	5,  // 29: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
-	6,  // 30: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	53, // 31: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	17, // 32: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	13, // 33: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 34: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	13, // 35: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	7,  // 36: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	7,  // 37: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	49, // 38: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	14, // 39: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	15, // 40: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	13, // 41: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	32, // 42: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	55, // 43: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	18, // 44: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	17, // 45: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	35, // 46: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
-	36, // 47: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
-	36, // 48: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
-	3,  // 49: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	7,  // 50: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 51: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 52: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	7,  // 53: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	13, // 54: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	45, // 55: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	56, // 56: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	19, // 57: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	21, // 58: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	23, // 59: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	25, // 60: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	27, // 61: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	29, // 62: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	31, // 63: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	33, // 64: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
-	37, // 65: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	39, // 66: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	41, // 67: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	43, // 68: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	20, // 69: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	22, // 70: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	24, // 71: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	26, // 72: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	28, // 73: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	30, // 74: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	32, // 75: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	34, // 76: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
-	38, // 77: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	40, // 78: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	42, // 79: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	44, // 80: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	69, // [69:81] is the sub-list for method output_type
-	57, // [57:69] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	53, // 10: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
+	50, // 11: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	1,  // 12: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
+	2,  // 13: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
+	54, // 14: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	11, // 15: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
+	50, // 16: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	3,  // 17: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 18: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	50, // 19: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	50, // 20: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 21: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	14, // 22: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	55, // 23: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	46, // 24: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	7,  // 25: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	47, // 26: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	16, // 27: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	48, // 28: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	54, // 29: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	5,  // 30: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	6,  // 31: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	54, // 32: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	17, // 33: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	13, // 34: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 35: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	13, // 36: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	7,  // 37: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	7,  // 38: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	49, // 39: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	14, // 40: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	15, // 41: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	13, // 42: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	32, // 43: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	56, // 44: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	57, // 45: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
+	18, // 46: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	17, // 47: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	35, // 48: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
+	36, // 49: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
+	36, // 50: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
+	3,  // 51: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	7,  // 52: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 53: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 54: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	7,  // 55: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	13, // 56: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	45, // 57: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	58, // 58: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	19, // 59: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	21, // 60: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	23, // 61: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	25, // 62: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	27, // 63: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	29, // 64: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	31, // 65: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	33, // 66: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
+	37, // 67: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	39, // 68: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	59, // 69: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
+	41, // 70: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	43, // 71: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	20, // 72: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	22, // 73: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	24, // 74: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	26, // 75: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	28, // 76: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	30, // 77: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	32, // 78: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	34, // 79: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	38, // 80: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	40, // 81: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	60, // 82: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
+	42, // 83: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	44, // 84: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	72, // [72:85] is the sub-list for method output_type
+	59, // [59:72] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -3777,6 +3849,7 @@ func file_api_machinepb_machine_proto_init() {
 	if File_api_machinepb_machine_proto != nil {
 		return
 	}
+	file_api_machinepb_patch_proto_init()
 	file_api_machinepb_machine_proto_msgTypes[1].OneofWrappers = []any{}
 	file_api_machinepb_machine_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}

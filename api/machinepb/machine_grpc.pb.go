@@ -31,6 +31,7 @@ const (
 	MachineService_Trial_FullMethodName       = "/waypoint.machine.MachineService/Trial"
 	MachineService_Drain_FullMethodName       = "/waypoint.machine.MachineService/Drain"
 	MachineService_Resume_FullMethodName      = "/waypoint.machine.MachineService/Resume"
+	MachineService_Patch_FullMethodName       = "/waypoint.machine.MachineService/Patch"
 	MachineService_Report_FullMethodName      = "/waypoint.machine.MachineService/Report"
 	MachineService_Watch_FullMethodName       = "/waypoint.machine.MachineService/Watch"
 )
@@ -57,6 +58,8 @@ type MachineServiceClient interface {
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	// Resume gives a drained machine its work back, and does not wait for that.
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
+	// Patch starts or cancels a round of patching, and does not wait for it. List shows its progress.
+	Patch(ctx context.Context, in *PatchRequest, opts ...grpc.CallOption) (*PatchResponse, error)
 	// Report records the facts of the caller's own machine.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
 	// Watch tells a machine service what the cluster wants of the caller's own machine.
@@ -180,6 +183,16 @@ func (c *machineServiceClient) Resume(ctx context.Context, in *ResumeRequest, op
 	return out, nil
 }
 
+func (c *machineServiceClient) Patch(ctx context.Context, in *PatchRequest, opts ...grpc.CallOption) (*PatchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PatchResponse)
+	err := c.cc.Invoke(ctx, MachineService_Patch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *machineServiceClient) Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportResponse)
@@ -231,6 +244,8 @@ type MachineServiceServer interface {
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	// Resume gives a drained machine its work back, and does not wait for that.
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
+	// Patch starts or cancels a round of patching, and does not wait for it. List shows its progress.
+	Patch(context.Context, *PatchRequest) (*PatchResponse, error)
 	// Report records the facts of the caller's own machine.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
 	// Watch tells a machine service what the cluster wants of the caller's own machine.
@@ -274,6 +289,9 @@ func (UnimplementedMachineServiceServer) Drain(context.Context, *DrainRequest) (
 }
 func (UnimplementedMachineServiceServer) Resume(context.Context, *ResumeRequest) (*ResumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Resume not implemented")
+}
+func (UnimplementedMachineServiceServer) Patch(context.Context, *PatchRequest) (*PatchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Patch not implemented")
 }
 func (UnimplementedMachineServiceServer) Report(context.Context, *ReportRequest) (*ReportResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Report not implemented")
@@ -475,6 +493,24 @@ func _MachineService_Resume_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MachineService_Patch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Patch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Patch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Patch(ctx, req.(*PatchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MachineService_Report_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportRequest)
 	if err := dec(in); err != nil {
@@ -546,6 +582,10 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Resume",
 			Handler:    _MachineService_Resume_Handler,
+		},
+		{
+			MethodName: "Patch",
+			Handler:    _MachineService_Patch_Handler,
 		},
 		{
 			MethodName: "Report",

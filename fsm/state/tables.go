@@ -40,7 +40,7 @@ type Row interface {
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
 		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *checkpointpb.Checkpoint | *recipepb.Recipe | *bucketpb.Settings |
-		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox | *updatepb.Update |
+		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox | *updatepb.Update | *machinepb.PatchRound |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -97,6 +97,7 @@ type tables struct {
 
 	machines        *table[*machinepb.Machine]
 	machineSettings *table[*machinepb.Settings]
+	patchRound      *table[*machinepb.PatchRound]
 	copies          *table[*copiespb.Volume]
 
 	// byRow finds a table by the name of its rows' message type.
@@ -148,6 +149,7 @@ func newTables() *tables {
 
 		machines:        machineTable(),
 		machineSettings: machineSettingsTable(),
+		patchRound:      patchRoundTable(),
 		copies:          copiesTable(),
 
 		byRow: map[protoreflect.FullName]rows{},
@@ -184,6 +186,7 @@ func (t *tables) inOrder() []rows {
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
 		t.previews, t.forks, t.hostOutboxes, t.checkpoints, t.bucket, t.recipes, t.updates,
+		t.patchRound,
 	}
 }
 

@@ -27,12 +27,18 @@ func (s *Service) List(ctx context.Context, req *machinepb.ListRequest) (*machin
 	}
 	scope := call.From(ctx).Scope
 	isAdmin := scope.Holds(policypb.Right_RIGHT_ADMINISTER) == nil
+	if isAdmin {
+		answer.PatchRound = tx.PatchRound()
+	}
 	for _, status := range answer.GetMachines() {
 		machine := status.GetMachine()
 		if !isAdmin {
 			machine.Ssh = ""
 			machine.TokenId = ""
 			machine.SystemId = ""
+		}
+		if facts := machine.GetFacts(); facts != nil && !isAdmin {
+			facts.Packages = nil // They say where the machine is vulnerable.
 		}
 		if facts := machine.GetFacts(); facts != nil && !scope.All() {
 			facts.Incidents = nil // They name the apps of any project.

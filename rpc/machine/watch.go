@@ -102,6 +102,9 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 	response.MachineAddrs = machineAddrs(tx)
 	response.ServerPorts = serverPorts(tx, response.GetServerAddrs())
 	response.KeepOffline = tx.For(access.Everything()).HasOffline()
+	if round := tx.PatchRound(); round.Runs() && slices.Contains(round.GetPending(), own.GetName()) {
+		response.PatchRoundId = round.GetId()
+	}
 	var deposed []string
 	// A machine service sees no project, but it sees the volumes that its machine holds.
 	for _, v := range tx.For(access.Everything()).AllCopies() {

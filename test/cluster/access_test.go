@@ -192,6 +192,7 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Check":       "user",
 	"waypoint.machine.MachineService/Drain":       "user machine",
 	"waypoint.machine.MachineService/Trial":       "user",
+	"waypoint.machine.MachineService/Patch":       "user",
 	"waypoint.machine.MachineService/Resume":      "user",
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",

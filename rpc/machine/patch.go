@@ -1,0 +1,57 @@
+package machine
+
+import (
+	"context"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/machinepb"
+	"waypoint/errs"
+	"waypoint/internal/cron"
+	"waypoint/rpc/call"
+)
+
+// Patch starts or cancels a round of patching.
+func (s *Service) Patch(ctx context.Context, req *machinepb.PatchRequest) (*machinepb.PatchResponse, error) {
+	var command commandpb.Kind = &commandpb.Command_PatchCancel{PatchCancel: &commandpb.PatchCancel{}}
+	if !req.GetCancel() {
+		if err := s.checkPatch(ctx, req); err != nil {
+			return nil, err
+		}
+		start := &commandpb.PatchStart{Id: call.ID(ctx, 0), Names: req.GetNames(), Force: req.GetForce()}
+		command = &commandpb.Command_PatchStart{PatchStart: start}
+	}
+	rows, err := s.cfg.State.Write(ctx, command)
+	if err != nil {
+		return nil, err
+	}
+	return &machinepb.PatchResponse{Round: rows.GetPatchRound()}, nil
+}
+
+// checkPatch refuses a round that would have to stop halfway.
+func (s *Service) checkPatch(ctx context.Context, req *machinepb.PatchRequest) error {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil || req.GetForce() || tx.MachineWithDrain() != nil {
+		return err // A drain distorts the check. The leader checks each machine again when its turn comes.
+	}
+	for _, name := range req.GetNames() {
+		if err := s.checkCarried(ctx, name, machinepb.Drain_REASON_REBOOT); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkWindow refuses a window that is malformed, or that some servers would ignore.
+func (s *Service) checkWindow(ctx context.Context, window string) error {
+	if window == "" {
+		return nil
+	}
+	if _, err := cron.ParseWeekly(window); err != nil {
+		return errs.New(errs.Invalid, "the window for patching: %v", err)
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err == nil && tx.Meta().NodeVersion < 6 {
+		return errs.New(errs.Conflict, `a window for patching needs release 0.4 on all servers: run "waypoint machine upgrade"`)
+	}
+	return err
+}
