@@ -142,8 +142,10 @@ func hasNews(before, now *machinepb.Facts) bool {
 	isSameIncident := func(a, b *machinepb.Incident) bool { return proto.Equal(a, b) }
 	isSameUse := proto.Equal(before.GetLimits(), now.GetLimits()) &&
 		slices.EqualFunc(before.GetIncidents(), now.GetIncidents(), isSameIncident)
+	isSameSystem := before.GetRebootRequired() == now.GetRebootRequired() &&
+		proto.Equal(before.GetPackages(), now.GetPackages())
 	return !isSameMesh || !isSameConfinement || !isSameUse || before.GetProblem() != now.GetProblem() ||
-		before.GetRebootRequired() != now.GetRebootRequired() || hasStoreNews(before.GetStore(), now.GetStore())
+		!isSameSystem || hasStoreNews(before.GetStore(), now.GetStore())
 }
 
 // hasStoreNews reports whether the facts of a store differ, apart from small changes of its use and its limit.

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/internal/diskspace"
 	"waypoint/machine/cgroup"
+	"waypoint/machine/packages"
 	"waypoint/version"
 )
 
@@ -44,8 +45,7 @@ func readFacts(dockerDir string) *machinepb.Facts {
 		facts.DiskBytes = disks[0].Size
 		facts.DiskFreeBytes = disks[0].Free
 	}
-	_, err := os.Stat("/run/reboot-required")
-	facts.RebootRequired = err == nil
+	facts.RebootRequired = packages.RebootRequired(os.DirFS("/"), facts.GetBootedAt().AsTime())
 	return facts
 }
 

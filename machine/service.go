@@ -1,7 +1,7 @@
 // Package machine is the machine service, which runs as root on each machine. It does what a server and a runner must
 // not be able to do: it keeps the mesh, the firewall rules and the volumes with copies as the cluster wants them, and
 // reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines,
-// limits what containers use together, and reports facts about the machine.
+// limits what containers use together, installs the system's updates, and reports facts about the machine.
 //
 // The service takes no orders but the answers to its own calls, and the fixed steps of checkpoints and trials. It must
 // not know how the cluster decides what it wants.
@@ -30,6 +30,7 @@ import (
 	"waypoint/machine/incident"
 	"waypoint/machine/limits"
 	"waypoint/machine/mesh"
+	"waypoint/machine/packages"
 )
 
 // Config is what a Service needs.
@@ -88,6 +89,7 @@ type Service struct {
 	incidents *incident.Log
 	limits    *limits.Keeper
 	engine    *engineLimits
+	packages  *packages.Updater
 
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
@@ -140,6 +142,7 @@ func New(cfg Config) *Service {
 		incidents:    incidents,
 		limits:       limits.New(cfg.Dir, incidents, cfg.Logger),
 		engine:       newEngineLimits(cfg, incidents),
+		packages:     packages.New(limits.IsOwnMachine(), cfg.Logger),
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
@@ -165,7 +168,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
-		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.engine.run, s.cfg.Volumes.Run)
+		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.engine.run, s.packages.Run, s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {
@@ -200,6 +203,7 @@ func (s *Service) keep(ctx context.Context) error {
 			k.drain = wish.GetMachine().GetDrain()
 			s.accept(wish)
 			s.limits.Follow(wish)
+			s.packages.Follow(wish)
 			s.tcpPorts.put(validPorts(wish.GetOpenTcpPorts()))
 		case k.portError = <-s.portErrors:
 		case found := <-s.surveys:
@@ -275,6 +279,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
 	facts.Limits = s.limits.Facts()
+	facts.Packages = s.packages.Facts()
 	facts.Incidents = s.reportedIncidents()
 	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError, s.guard.Problem())
 	facts.Problem = s.noteProblem(problems)
@@ -343,7 +348,7 @@ func (s *Service) rebootIfDue(ctx context.Context, bootID string) {
 
 // isRebootDue reports whether a machine's own drain asks it to end the boot with this ID.
 func isRebootDue(drain *machinepb.Drain, bootID string) bool {
-	isForReboot := drain.GetReason() == machinepb.Drain_REASON_REBOOT
+	isForReboot := drain.GetReason() == machinepb.Drain_REASON_REBOOT && !drain.GetPatch()
 	isDrained := drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
 	return isForReboot && isDrained && bootID != "" && drain.GetBootId() == bootID
 }

@@ -87,7 +87,7 @@ func (f *Follower) Await(
 				last = line
 				f.progress(line)
 			}
-		case ctx.Err() != nil, isUnanswered(err):
+		case ctx.Err() != nil, IsUnanswered(err):
 			// The server may be restarting. If the context has ended, the select below says so.
 		default:
 			return err

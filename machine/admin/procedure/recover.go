@@ -123,7 +123,7 @@ func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 	limited, cancel := context.WithTimeout(ctx, quorumLimit)
 	defer cancel()
 	_, err = machinepb.NewMachineServiceClient(r.Cluster).GetSettings(limited, &machinepb.GetSettingsRequest{})
-	r.request.Quorum = !isUnanswered(err)
+	r.request.Quorum = !IsUnanswered(err)
 	c, err := r.readAll(client.WithStale(ctx))
 	if err != nil {
 		return nil, err

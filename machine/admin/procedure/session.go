@@ -226,7 +226,7 @@ func (s *Session) awaitCluster(
 		case err == nil:
 			last = c
 			text = problem(c)
-		case ctx.Err() == nil && isUnanswered(err):
+		case ctx.Err() == nil && IsUnanswered(err):
 			text = err.Error()
 		default:
 			return last, err
@@ -274,8 +274,8 @@ func (s *Session) result(plan lifecycle.Summary, text string) *Result {
 	return &Result{Plan: plan, Text: text, Todos: todos}
 }
 
-// isUnanswered reports whether a call has failed because no server has answered it, as during a restart.
-func isUnanswered(err error) bool {
+// IsUnanswered reports whether a call has failed because no server has answered it, as during a restart.
+func IsUnanswered(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown) || errs.Is(err, errs.Deadline)
 }
 

@@ -6,6 +6,8 @@ for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; 
 		systemctl reset-failed $unit 2>/dev/null || true
 	fi
 done
+# A step with APT may still run. It writes the pins of Docker's packages only at its very start.
+rm -f /etc/apt/preferences.d/00-waypoint /etc/needrestart/conf.d/waypoint.conf
 ip link delete waypoint0 2>/dev/null || true
 for table in 'inet waypoint' 'bridge waypoint' 'inet waypoint_downloads'; do
 	nft "delete table $table" 2>/dev/null || true
