@@ -20,7 +20,6 @@ import (
 	"waypoint/agent/edge"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/notify"
-	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/cluster"
 	"waypoint/errs"
@@ -63,14 +62,12 @@ type Agent struct {
 	allVitals      *vitals.Cache
 	restarts       *notify.RestartCounter
 	silentMachines func() []string
-	// tryMachines runs a trial of the machines that are up or required.
-	tryMachines func(ctx context.Context, required ...string) (*machinepb.TrialResult, error)
-	lock        lockService
-	bucket      *rpcbucket.Access
-	audit       *logfile.Log       // nil if the audit log is off
-	appLogs     *collect.Collector // keeps the log lines of apps and sends them to log drains
-	urls        urlPorts
-	http        httpPort
+	lock           lockService
+	bucket         *rpcbucket.Access
+	audit          *logfile.Log       // nil if the audit log is off
+	appLogs        *collect.Collector // keeps the log lines of apps and sends them to log drains
+	urls           urlPorts
+	http           httpPort
 
 	// Sessions are the streams of the instances, runners and users that are attached to this node.
 	node        attach.Node // what the sessions know of this node

@@ -22,7 +22,6 @@ import (
 	"waypoint/agent/schedules"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/linkpb"
-	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
@@ -254,9 +253,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		Link:    func(t link.Target) (linkpb.LinkServiceClient, error) { return a.links.Client(t) },
 		Now:     now,
 	})
-	a.tryMachines = func(ctx context.Context, required ...string) (*machinepb.TrialResult, error) {
-		return machines.Try(ctx, store.Read(), required, func(string) {})
-	}
+	a.patchMachines(store, machines)
 	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
 		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),

@@ -75,6 +75,17 @@ func machineExamples() map[problems.Kind]example {
 		problems.MachineUnhealthy: {"server/machine/b/", "its machine service has not reported", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.ReportedAt = in(-time.Hour) })
 		}},
+		problems.SecurityUpdates: {"server/updates/b/", "Machine b lacks 2 security updates", func(w *world) {
+			w.machine("b", func(m *machinepb.Machine) {
+				m.Facts.Packages = &machinepb.Packages{CheckedAt: in(0), SecurityUpdates: 2, SecurityNames: []string{"libc6", "runc"}}
+			})
+		}},
+		problems.PatchFailed: {"server/patch/", "Patching has stopped at machine b", func(w *world) {
+			put(w, &machinepb.PatchRound{Failure: &machinepb.PatchFailure{Machine: "b", Reason: "Docker does not start"}})
+		}},
+		problems.PatchIncomplete: {"server/patch-window/", "has not patched all machines", func(w *world) {
+			put(w, &machinepb.PatchRound{WindowEnd: in(0), Error: "the window has closed"})
+		}},
 		problems.ReserveMissing: {"server/reserve/b/", "Machine b keeps no reserve", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.Limits = &machinepb.Limits{NeedsReboot: true} })
 		}},

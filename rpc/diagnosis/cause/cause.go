@@ -184,6 +184,8 @@ func describeDrain(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 		what = "is getting its work back"
 	case drain.GetReason() == machinepb.Drain_REASON_UPGRADE:
 		what = "is being upgraded"
+	case drain.GetPatch():
+		what = "is being patched"
 	case drain.GetReason() == machinepb.Drain_REASON_REBOOT:
 		what = "is about to reboot"
 	case drain.GetReason() == machinepb.Drain_REASON_SHUTDOWN:

@@ -81,6 +81,7 @@ func (s *scan) checkMachines() {
 	for _, m := range s.cluster.Machines {
 		s.checkStore(m)
 		s.checkReserve(m)
+		s.checkSecurityUpdates(m)
 		key := unhealthyKey(m.Name)
 		if s.absence(m.Name) != "" {
 			s.unknown(key)

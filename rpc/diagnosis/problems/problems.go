@@ -105,6 +105,7 @@ func Find(in Input) *Report {
 	s.checkServers()
 	s.checkRunners()
 	s.checkMachines()
+	s.checkPatchRound()
 	s.checkGrowth()
 	s.checkURLCertificates()
 	s.checkTokens()

@@ -1,0 +1,141 @@
+package patch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
+	"waypoint/internal/ids"
+	"waypoint/rpc/diagnosis/check"
+)
+
+const (
+	// waitLimit is how long a round that an admin has started waits for the next machine's turn.
+	waitLimit = 15 * time.Minute
+	// spreadLimit is how long the end of a round begins moves of volumes.
+	spreadLimit = 10 * time.Minute
+)
+
+// beginNext drains the next machine, skips it, or says why it has to wait.
+func (s *step) beginNext(ctx context.Context) {
+	r := s.round
+	r.Pending = slices.DeleteFunc(r.Pending, func(name string) bool { return s.tx.Machine(name) == nil })
+	isWeekly := r.GetWindowEnd() != nil
+	if isWeekly && s.tx.MachineSettings().GetPatchWindow() == "" {
+		r.Canceled = true
+	}
+	switch {
+	case r.GetCanceled():
+		s.end("")
+	case len(r.GetPending()) == 0:
+		r.Stage = machinepb.PatchRound_STAGE_SPREADING
+	case isWeekly && s.now.After(r.GetWindowEnd().AsTime()):
+		s.end("the window has closed: " + cmp.Or(r.GetWaiting(), "it was too short for all machines"))
+	case !isWeekly && s.lasts(waitLimit):
+		s.end("the next machine could not begin: " + cmp.Or(r.GetWaiting(), "the servers had no leader"))
+	default:
+		r.Waiting = s.takeNext(ctx)
+	}
+}
+
+// takeNext takes a machine off the pending ones, or returns why it cannot.
+func (s *step) takeNext(ctx context.Context) (obstacle string) {
+	r := s.round
+	cluster, err := s.List(ctx, &machinepb.ListRequest{Check: true})
+	if err != nil {
+		return "the machines cannot be listed: " + err.Error()
+	}
+	name := s.chooseNext(cluster)
+	facts := s.tx.Machine(name).GetFacts()
+	packages := facts.GetPackages()
+	switch {
+	case packages.GetRoundId() != r.GetId():
+		return "machine " + name + " has not looked for updates yet"
+	case packages.GetCheckError() != "":
+		obstacle = "machine " + name + " cannot look for updates: " + packages.GetCheckError()
+		if r.GetWindowEnd() == nil {
+			s.end(obstacle) // An admin is waiting.
+		}
+		return obstacle
+	case packages.GetUpdates() == 0 && !facts.GetRebootRequired() && r.GetFailure().GetMachine() != name:
+		r.UpToDate = append(r.UpToDate, name)
+	default:
+		if obstacle = s.obstacleToDrain(cluster, name); obstacle != "" {
+			return obstacle
+		}
+		r.Stage = machinepb.PatchRound_STAGE_DRAINING
+		r.Machine = name
+		r.DrainId = ids.New()
+	}
+	r.Pending = slices.DeleteFunc(r.Pending, func(other string) bool { return other == name })
+	return ""
+}
+
+// chooseNext returns a pending machine. One that has failed comes first, so that its updates break no second machine.
+// The leader comes last, so that the cluster changes its leader only once.
+func (s *step) chooseNext(cluster *machinepb.ListResponse) string {
+	pending := s.round.GetPending()
+	if failed := s.round.GetFailure().GetMachine(); slices.Contains(pending, failed) {
+		return failed
+	}
+	for _, status := range cluster.GetMachines() {
+		name := status.GetMachine().GetName()
+		if slices.Contains(pending, name) && !slices.Contains(status.GetRoles(), "leader") {
+			return name
+		}
+	}
+	return pending[0]
+}
+
+// obstacleToDrain says why the cluster cannot spare a machine now. A window asks for more than an admin's command,
+// because nobody is watching.
+func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) string {
+	if holder := s.tx.DrainBeforePatch(name); holder != nil {
+		return "machine " + holder.GetName() + " is drained"
+	}
+	if s.round.GetForce() || s.tx.Machine(name).GetDrain() != nil {
+		return ""
+	}
+	result := cluster.GetCheck()
+	isWeekly := s.round.GetWindowEnd() != nil
+	for _, status := range cluster.GetMachines() {
+		if isWeekly && status.GetRegistered() && !status.GetUp() {
+			return "machine " + status.GetMachine().GetName() + " is down"
+		}
+	}
+	if isWeekly && !result.GetSurvives() {
+		return result.GetSummary()
+	}
+	return interruption(result, name)
+}
+
+// interruption says what the drain of a machine would interrupt, or why that is not known.
+func interruption(result *machinepb.CheckResponse, name string) string {
+	if len(result.GetMachines()) == 0 {
+		return cmp.Or(result.GetSummary(), "the check of the machines has failed")
+	}
+	if blockers := check.Blockers(result, name, machinepb.Drain_REASON_REBOOT); len(blockers) > 0 {
+		return "without machine " + name + ": " + blockers[0].GetText()
+	}
+	return ""
+}
+
+// spreadWriters moves one group of volumes at a time, because the machine that was patched last writes to none.
+func (s *step) spreadWriters() {
+	isMoving := func(v *copiespb.Volume) bool { return v.GetPhase() != copiespb.Volume_PHASE_ACTIVE && !v.GetRemoved() }
+	moves := s.tx.SpreadWriters()
+	switch {
+	case len(moves) == 0, len(s.round.GetPatched()) < 2, s.round.GetCanceled(), s.lasts(spreadLimit):
+		s.end("")
+	case !slices.ContainsFunc(s.tx.AllCopies(), isMoving):
+		v := moves[0].Group[0]
+		move := &copiespb.MoveRequest{
+			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: v.GetName(), To: moves[0].To, Spreads: true,
+		}
+		s.commands = append(s.commands, &commandpb.Command_CopiesMove{CopiesMove: &commandpb.CopiesMove{Request: move}})
+	}
+}

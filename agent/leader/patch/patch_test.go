@@ -1,0 +1,226 @@
+package patch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/machinepb"
+	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
+)
+
+const (
+	waiting    = machinepb.PatchRound_STAGE_WAITING
+	draining   = machinepb.PatchRound_STAGE_DRAINING
+	installing = machinepb.PatchRound_STAGE_INSTALLING
+	rebooting  = machinepb.PatchRound_STAGE_REBOOTING
+	trial      = machinepb.PatchRound_STAGE_TRIAL
+	ended      = machinepb.PatchRound_STAGE_ENDED
+
+	week = 7 * 24 * time.Hour
+)
+
+// cluster has the real state machine, the machines a (the leader), b and c with an update each, and an open window.
+type cluster struct {
+	*testing.T
+	*rpctest.Fixture
+	listed *machinepb.ListResponse
+	trial  error
+	ahead  time.Duration // how far the leader's clock is ahead of the state's
+}
+
+func newCluster(t *testing.T) *cluster {
+	check := &machinepb.CheckResponse{Survives: true}
+	c := &cluster{T: t, Fixture: rpctest.New(t), listed: &machinepb.ListResponse{Check: check}}
+	for i, name := range []string{"a", "b", "c"} {
+		c.Machine(name, fmt.Sprint("192.0.2.", i+1))
+		c.Report(name, &machinepb.Facts{BootId: "first", Packages: &machinepb.Packages{Updates: 1}})
+		c.listed.Machines = append(c.listed.Machines, &machinepb.Status{Machine: c.row(name), Registered: true, Up: true})
+		check.Machines = append(check.Machines, &machinepb.Check{Machine: name})
+	}
+	c.listed.Machines[0].Roles = []string{"leader"}
+	change := &machinepb.SetSettingsRequest{PatchWindow: new(c.now().Add(-time.Minute).UTC().Format("Mon 15:04"))}
+	c.Do(&commandpb.Command_MachineSettingsSet{MachineSettingsSet: &commandpb.MachineSettingsSet{Change: change}})
+	return c
+}
+
+func (c *cluster) now() time.Time                     { return c.Store.Read().Meta().Time.Add(c.ahead) }
+func (c *cluster) round() *machinepb.PatchRound       { return c.Store.Read().PatchRound() }
+func (c *cluster) row(name string) *machinepb.Machine { return c.Store.Read().Machine(name) }
+
+func (c *cluster) report(name string, change func(*machinepb.Facts)) {
+	facts := proto.CloneOf(c.row(name).GetFacts())
+	change(facts)
+	c.Report(name, facts)
+}
+
+func (c *cluster) opensAfter(d time.Duration) bool {
+	return len(startInWindow(c.Store.Read(), c.now().Add(d))) > 0
+}
+
+// step takes one step as a leader that has just been elected.
+func (c *cluster) step() {
+	task := Task{
+		List:  func(context.Context, *machinepb.ListRequest) (*machinepb.ListResponse, error) { return c.listed, nil },
+		Trial: func(context.Context, string) error { return c.trial },
+	}
+	due := task.advance(c.Context(), c.Store.Read(), c.now())
+	if !c.round().Runs() {
+		due = startInWindow(c.Store.Read(), c.now())
+	}
+	for _, command := range due {
+		c.Lead(command)
+	}
+}
+
+// work does the next thing that the machine services and the task for drains would do.
+func (c *cluster) work() {
+	for _, m := range c.Store.Read().Machines() {
+		drain := m.GetDrain()
+		c.report(m.GetName(), func(f *machinepb.Facts) {
+			f.Packages.RoundId = c.round().GetId()
+			if drain.Installs() {
+				f.Packages = &machinepb.Packages{DrainId: drain.GetId(), CheckedAt: timestamppb.New(c.now())}
+			} else if drain.GetPhase() == machinepb.Drain_PHASE_DRAINED && drain.GetReason() == machinepb.Drain_REASON_REBOOT {
+				f.BootId = ids.New()
+			}
+		})
+		if drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_DRAINED {
+			done := &commandpb.MachineProgress{Name: m.GetName(), DrainId: drain.GetId(), Phase: drain.GetPhase(), Done: true}
+			c.Lead(&commandpb.Command_MachineProgress{MachineProgress: done})
+		}
+	}
+}
+
+func (c *cluster) runUntil(stage machinepb.PatchRound_Stage) {
+	c.Helper()
+	for range 50 {
+		c.work()
+		c.step()
+		if c.round().GetStage() == stage {
+			return
+		}
+	}
+	c.Fatalf("the round has not reached %s: %v", stage, c.round())
+}
+
+func (c *cluster) wantPatched(names ...string) {
+	c.Helper()
+	c.runUntil(ended)
+	r := c.round()
+	if !slices.Equal(r.GetPatched(), names) || r.GetError() != "" || r.GetFailure() != nil || c.Store.Read().MachineWithDrain() != nil {
+		c.Fatalf("the round is %v, want %v patched", r, names)
+	}
+}
+
+func TestAWindowPatchesOnceAndTheLeaderLast(t *testing.T) {
+	c := newCluster(t)
+	if c.opensAfter(-time.Hour) || c.opensAfter(2*time.Hour) {
+		t.Error("a round starts outside of the window")
+	}
+	c.report("b", func(f *machinepb.Facts) { f.Packages.Updates = 0 })
+	c.report("c", func(f *machinepb.Facts) { f.Packages.Updates, f.RebootRequired = 0, true })
+	c.wantPatched("c", "a")
+	if c.opensAfter(time.Hour) || !c.opensAfter(week) {
+		t.Error("the next round is not in the next week")
+	}
+}
+
+func TestAWindowLeavesOutMachinesThatCannotPatch(t *testing.T) {
+	c := newCluster(t)
+	c.report("b", func(f *machinepb.Facts) { f.Packages = nil })
+	c.step()
+	if got := c.round().GetPending(); !slices.Equal(got, []string{"a", "c"}) {
+		t.Errorf("the round has %v", got)
+	}
+}
+
+func TestAWindowWaitsUntilItClosesAndSaysWhy(t *testing.T) {
+	for reason, cause := range map[string]func(*cluster){
+		"data is lost": func(c *cluster) { c.listed.Check.Survives, c.listed.Check.Summary = false, "data is lost" },
+		"c is down":    func(c *cluster) { c.listed.Machines[2].Up = false },
+		"no mirror":    func(c *cluster) { c.report("b", func(f *machinepb.Facts) { f.Packages.CheckError = "no mirror" }) },
+		"web stops": func(c *cluster) {
+			c.listed.Check.Machines[1].Findings = []*machinepb.Finding{{BlocksDrain: true, Text: "web stops"}}
+		},
+		"b is drained": func(c *cluster) {
+			drain := &commandpb.MachineDrain{Name: "b", Id: ids.New(), Reason: machinepb.Drain_REASON_MANUAL}
+			c.Do(&commandpb.Command_MachineDrain{MachineDrain: drain})
+		},
+	} {
+		c := newCluster(t)
+		cause(c)
+		c.step()
+		c.runUntil(waiting)
+		c.ahead = 2 * time.Hour
+		c.step()
+		c.ahead = 0
+		if r := c.round(); len(r.GetPending()) != 3 || !strings.Contains(r.GetError(), reason) || !c.opensAfter(week) {
+			t.Errorf("%s: the round is %v", reason, r)
+		}
+	}
+}
+
+func TestAFailureStopsAllPatchingUntilItsMachineHasPassed(t *testing.T) {
+	failTrial := func(c *cluster) { c.work(); c.trial, c.ahead = errors.New("no container"), 2*trialPatience }
+	for _, f := range []struct {
+		stage  machinepb.PatchRound_Stage
+		reason string
+		cause  func(*cluster)
+	}{
+		{installing, "disk full", func(c *cluster) {
+			c.work()
+			c.report("b", func(f *machinepb.Facts) { f.Packages.InstallError = "disk full" })
+		}},
+		{installing, "has gone off", func(c *cluster) { c.report("b", func(f *machinepb.Facts) { f.BootId = "cut" }) }},
+		{installing, "has not installed", func(c *cluster) { c.ahead = 2 * installLimit }},
+		{installing, "no container", failTrial},
+		{rebooting, "is not back", func(c *cluster) { c.ahead = 2 * returnLimit }},
+		{trial, "no container", failTrial},
+	} {
+		c := newCluster(t)
+		c.runUntil(f.stage)
+		f.cause(c)
+		c.step()
+		c.trial, c.ahead = nil, 0
+		c.work()
+		isDrained := c.row("b").GetDrain().GetReason() == machinepb.Drain_REASON_MANUAL
+		if r := c.round(); r.Runs() || !strings.Contains(r.GetFailure().GetReason(), f.reason) || !isDrained || c.opensAfter(week) {
+			t.Fatalf("%s: the round is %v, and the drain %v", f.reason, r, c.row("b").GetDrain())
+		}
+		c.listed.Machines[0].Roles = nil
+		c.Do(&commandpb.Command_PatchStart{PatchStart: &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}}})
+		c.wantPatched("b", "a", "c")
+	}
+}
+
+func TestADrainThatDoesNotFinishIsCalledOff(t *testing.T) {
+	c := newCluster(t)
+	c.runUntil(draining)
+	c.ahead = 2 * drainLimit
+	c.step()
+	c.work()
+	if r := c.round(); r.GetError() == "" || r.GetFailure() != nil || c.row("b").GetDrain() != nil {
+		t.Errorf("the round is %v, and the machine %v", r, c.row("b"))
+	}
+}
+
+func TestAnInstallationOutlastsResumeAndCancel(t *testing.T) {
+	c := newCluster(t)
+	c.runUntil(installing)
+	resume := &commandpb.Command_MachineResume{MachineResume: &commandpb.MachineResume{Name: "b"}}
+	if _, err := c.Leader().Apply(t.Context(), &commandpb.Command{Kind: resume}); err == nil {
+		t.Error("the machine has resumed during the installation")
+	}
+	c.Do(&commandpb.Command_PatchCancel{PatchCancel: &commandpb.PatchCancel{}})
+	c.wantPatched("b")
+}
