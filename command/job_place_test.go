@@ -116,6 +116,7 @@ Jobs run        where the command is typed, unless it has -remote
 Servers wanted  not set
 Network         the machines' own
 New volumes     plain, on one machine
+Patch window    off
 `, "machine", "settings")
 	w.Cluster.Answer(set, &machinepb.SetSettingsResponse{Settings: &machinepb.Settings{
 		Remote: true, Servers: 5, Network: machinepb.Network_NETWORK_MESH, MeshPrefix: "100.97.0.0/24", MeshPort: 9706,
@@ -125,6 +126,7 @@ Jobs run        on the cluster's runners, unless a command has -local
 Servers wanted  5
 Network         WireGuard mesh 100.97.0.0/24, on UDP port 9706
 New volumes     plain, on one machine
+Patch window    off
 `, "machine", "settings", "-servers=5")
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote != nil || got.GetServers() != 5 {
 		t.Errorf("asked for %v", got)

@@ -56,6 +56,7 @@ func startCommands() cli.Table {
 		{Name: "machine drain", New: machine.DrainCommand},
 		{Name: "machine resume", New: machine.ResumeCommand},
 		{Name: "machine reboot", New: machine.RebootCommand},
+		{Name: "machine patch", New: machine.PatchCommand},
 		{Name: "machine upgrade", New: machine.UpgradeCommand},
 		{Name: "machine replace", New: withJobs(machine.ReplaceCommand)},
 		{Name: "machine remove", New: withJobs(machine.RemoveCommand)},

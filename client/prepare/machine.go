@@ -40,6 +40,8 @@ func CheckReboot(name string, status *machinepb.Status) error {
 func DescribeDrainProgress(d *machinepb.Drain) string {
 	var parts []string
 	switch {
+	case d.Installs():
+		parts = append(parts, "installing updates")
 	case d.GetPhase() == machinepb.Drain_PHASE_DRAINED && d.GetReason() == machinepb.Drain_REASON_REBOOT:
 		parts = append(parts, "waiting for the reboot")
 	case len(d.GetWaiting()) > 0:

@@ -56,7 +56,7 @@ to 10 minutes.`,
 	}
 }
 
-// drainSession is what the commands drain, resume and reboot share.
+// drainSession is what the commands drain, resume, reboot and patch share.
 type drainSession struct {
 	env  *cli.Env
 	conn *cli.Connection
@@ -75,6 +75,14 @@ func newDrainSession(env *cli.Env, conn *cli.Connection, cc cli.Conn) *drainSess
 
 func (s *drainSession) follower(name string) *procedure.Follower {
 	return procedure.NewFollower(s.cc, func(line string) { fmt.Fprintf(s.out, "%s: %s\n", name, line) })
+}
+
+func (s *drainSession) list(ctx context.Context) ([]*machinepb.Status, error) {
+	reply, err := s.api.List(ctx, &machinepb.ListRequest{})
+	if err != nil {
+		return nil, procedure.ExplainOldServers("list the machines", err)
+	}
+	return reply.GetMachines(), nil
 }
 
 // phase returns the context for waiting for one phase of a drain.

@@ -179,6 +179,10 @@ func attentionLines(now time.Time, status *machinepb.Status) (lines []string) {
 	if machine.GetFacts().GetRebootRequired() {
 		lines = append(lines, fmt.Sprintf(`! reboot required: run "waypoint machine reboot %s"`, machine.GetName()))
 	}
+	if packages := machine.GetFacts().GetPackages(); packages.GetUpdates() > 0 {
+		lines = append(lines, fmt.Sprintf(`%s pending (%d for security): run "waypoint machine patch %s"`,
+			amount.Count(packages.GetUpdates(), "update"), packages.GetSecurityUpdates(), machine.GetName()))
+	}
 	if len(distinctReleases(status)) > 1 {
 		var parts []string
 		for _, part := range slices.Sorted(maps.Keys(status.GetReleases())) {

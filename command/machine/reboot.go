@@ -15,7 +15,6 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
-	"waypoint/machine/admin/procedure"
 )
 
 // rebootSettleLimit is how long the cluster may take after a machine has resumed until it can spare the next one.
@@ -42,7 +41,7 @@ func RebootCommand() *cli.Command {
 	f := cli.NewFlags()
 	var opts rebootOptions
 	f.Bool(&opts.all, "all", "reboot all machines, one after the other")
-	f.Bool(&opts.required, "required", "skip the machines whose system does not ask for a reboot")
+	f.Bool(&opts.required, "required", "skip the machines that have no new kernel and do not ask for a reboot")
 	f.Bool(&opts.force, "force", forceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
@@ -104,14 +103,6 @@ func (r *reboots) run(ctx context.Context) error {
 		}
 	}
 	return r.showResult(ctx)
-}
-
-func (r *reboots) list(ctx context.Context) ([]*machinepb.Status, error) {
-	reply, err := r.api.List(ctx, &machinepb.ListRequest{})
-	if err != nil {
-		return nil, procedure.ExplainOldServers("list the machines", err)
-	}
-	return reply.GetMachines(), nil
 }
 
 // choose returns the names of the machines to reboot, or an error if one of them cannot be rebooted.

@@ -1,16 +1,20 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"math"
+	"strings"
 
+	"github.com/posener/complete"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/internal/cron"
 	"waypoint/machine/admin/procedure"
 )
 
@@ -24,6 +28,9 @@ func SettingsCommand() *cli.Command {
 	f.Uint(&servers, "servers", 0, "the `number` of servers that the cluster should have: 3 or 5")
 	f.Uint(&copies, "volume-copies", 0,
 		"the `number` of machines that keep a new volume whose block does not say; with 1, it is a plain volume")
+	var window string
+	f.String(&window, "patch-window", "", complete.PredictSet("off"),
+		"patch the machines every week at this `time`, such as \"sun 03:00\" (UTC) or \"sun 03:00 Europe/Berlin\", or \"off\"")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
@@ -35,11 +42,15 @@ own machine then need -local.
 "waypoint machine add" makes a new machine a server while the cluster has fewer than -servers, and otherwise a worker.
 Changing the number does not change the machines that the cluster has.
 
--volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.`,
+-volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.
+
+For two hours from -patch-window, the cluster does what "waypoint machine patch -all" does, but only while any one
+machine can go off.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5
-			waypoint machine settings -volume-copies=3`,
+			waypoint machine settings -volume-copies=3
+			waypoint machine settings -patch-window="sun 03:00"`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if f.IsSet("servers") && servers%2 == 0 {
@@ -56,6 +67,13 @@ Changing the number does not change the machines that the cluster has.
 			if f.IsSet("remote") {
 				change.Remote = &remote
 			}
+			if f.IsSet("patch-window") {
+				start, err := parsePatchWindow(window)
+				if err != nil {
+					return err
+				}
+				change.PatchWindow = &start
+			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				settings, err := applySettings(ctx, machinepb.NewMachineServiceClient(cc), change)
 				if err != nil {
@@ -66,6 +84,17 @@ Changing the number does not change the machines that the cluster has.
 			})
 		},
 	}
+}
+
+// parsePatchWindow returns a time of the week with its zone, or "" for "off".
+func parsePatchWindow(text string) (string, error) {
+	if text == "off" {
+		return "", nil
+	}
+	if _, err := cron.ParseWeekly(text); err != nil {
+		return "", cli.Usagef("-patch-window: %v", err)
+	}
+	return strings.Join(append(strings.Fields(text), "UTC")[:3], " "), nil
 }
 
 // applySettings makes a change, unless it is empty, and returns the settings.
@@ -82,6 +111,9 @@ func applySettings(
 	reply, err := api.SetSettings(ctx, change)
 	if err != nil {
 		return nil, procedure.ExplainOldServers("change the settings", err)
+	}
+	if change.GetPatchWindow() != "" && reply.GetSettings().GetPatchWindow() == "" {
+		return nil, patchingUnsupported()
 	}
 	return reply.GetSettings(), nil
 }
@@ -108,5 +140,6 @@ func showSettings(w io.Writer, s *machinepb.Settings) error {
 	fields.Add("Servers wanted", servers)
 	fields.Add("Network", network)
 	fields.Add("New volumes", volumes)
+	fields.Add("Patch window", cmp.Or(s.GetPatchWindow(), "off"))
 	return fields.Write(w, "")
 }

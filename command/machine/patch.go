@@ -1,0 +1,155 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/machine/admin/procedure"
+)
+
+const patchHelp = `For one machine after the other, the cluster drains it, installs all updates with APT, reboots it, and
+runs the trial. It skips a machine that needs neither updates nor a reboot. It stops at the first machine that fails,
+which stays drained and comes first next time. Waypoint's own package, and those that you hold or pin, stay as they are.
+
+The cluster goes on if the command is interrupted. Without arguments, the command follows the current round, or shows
+how the last one has ended. "waypoint machine settings -patch-window" starts a round every week.`
+
+// PatchCommand returns the command "machine patch".
+func PatchCommand() *cli.Command {
+	f := cli.NewFlags()
+	var all bool
+	req := &machinepb.PatchRequest{}
+	f.Bool(&all, "all", "patch all machines, one after the other")
+	f.Bool(&req.Force, "force", forceUsage)
+	f.Bool(&req.Cancel, "cancel", "patch no further machine; after a failure, let the window start rounds again")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Install the updates of the machines' systems without an outage",
+		Args:     "[NAME...|-all]",
+		Help:     patchHelp,
+		Examples: `waypoint machine patch -all
+			waypoint machine patch b
+			waypoint machine patch -cancel`,
+		Flags:    f,
+		Complete: completeMachines(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			starts := all || len(args) > 0
+			if (all && len(args) > 0) || (starts && req.GetCancel()) {
+				return cli.Usagef("give either the names of machines, -all or -cancel")
+			}
+			if req.GetForce() && !starts {
+				return cli.Usagef("-force needs the names of machines or -all")
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				s := newDrainSession(env, conn, cc)
+				if starts || req.GetCancel() {
+					if err := s.requestPatch(ctx, req, rebootOptions{names: args, all: all}); err != nil {
+						return err
+					}
+				}
+				round, err := s.followPatch(ctx)
+				if err != nil {
+					return err
+				}
+				return s.showPatch(round, starts)
+			})
+		},
+	}
+}
+
+// requestPatch sends a request for the machines that a reboot would choose.
+func (s *drainSession) requestPatch(ctx context.Context, req *machinepb.PatchRequest, which rebootOptions) error {
+	machines, err := s.list(ctx)
+	if err != nil {
+		return err
+	}
+	req.Names, err = which.choose(machines)
+	if err != nil {
+		return err
+	}
+	_, err = s.api.Patch(ctx, req)
+	if errs.Is(err, errs.Unimplemented) {
+		return patchingUnsupported()
+	}
+	return err
+}
+
+func patchingUnsupported() error {
+	return errs.New(errs.Unimplemented, `patching needs release 0.4 on all servers: run "waypoint machine upgrade"`)
+}
+
+// followPatch prints the progress of the round until it has ended. It keeps asking while servers restart.
+func (s *drainSession) followPatch(ctx context.Context) (*machinepb.PatchRound, error) {
+	const callLimit = 10 * time.Second
+	var last string
+	for {
+		callCtx, cancel := context.WithTimeout(ctx, callLimit)
+		reply, err := s.api.List(callCtx, &machinepb.ListRequest{})
+		cancel()
+		switch {
+		case err == nil && !reply.GetPatchRound().Runs():
+			return reply.GetPatchRound(), nil
+		case err == nil:
+			if line := describePatch(reply); line != last {
+				last = line
+				fmt.Fprintln(s.out, line)
+			}
+		case last == "", ctx.Err() == nil && !procedure.IsUnanswered(err):
+			return nil, fmt.Errorf("follow the patching: %w", err)
+		}
+		if err := task.Sleep(ctx, time.Second); err != nil {
+			fmt.Fprintln(s.env.Stderr, `The cluster goes on patching. To end that, run "waypoint machine patch -cancel".`)
+			return nil, err
+		}
+	}
+}
+
+// describePatch says what a running round is doing.
+func describePatch(cluster *machinepb.ListResponse) string {
+	round := cluster.GetPatchRound()
+	name := round.GetMachine()
+	switch round.GetStage() {
+	case machinepb.PatchRound_STAGE_WAITING:
+		return "Waiting: " + cmp.Or(round.GetWaiting(), "the leader chooses the next machine")
+	case machinepb.PatchRound_STAGE_SPREADING:
+		return "Spreading the volumes over the machines"
+	case machinepb.PatchRound_STAGE_TRIAL:
+		return name + ": running the trial"
+	}
+	drain := prepare.StatusOfMachine(cluster.GetMachines(), name).GetMachine().GetDrain()
+	return name + ": " + cmp.Or(prepare.DescribeDrainProgress(drain), output.Enum(round.GetStage(), "STAGE_"))
+}
+
+// showPatch prints how a round has ended, and returns its error. The cancellation of an own round is an error too.
+func (s *drainSession) showPatch(round *machinepb.PatchRound, isOwn bool) error {
+	err := s.conn.Show(s.env, &machinepb.PatchResponse{Round: round}, func(w io.Writer) error {
+		if round == nil {
+			return output.Linef(`There is no round to show. An admin starts one with "waypoint machine patch -all".`)(w)
+		}
+		names := func(all ...string) string { return cmp.Or(strings.Trim(strings.Join(all, ", "), ", "), "none") }
+		fields := &output.Fields{}
+		fields.Add("Started", round.GetStartedAt().AsTime().Format("2006-01-02 15:04 UTC"))
+		fields.Add("Patched", names(round.GetPatched()...))
+		fields.Add("Up to date", names(round.GetUpToDate()...))
+		fields.Add("Unfinished", names(append([]string{round.GetMachine()}, round.GetPending()...)...))
+		return fields.Write(w, "")
+	})
+	switch {
+	case round.GetError() != "":
+		return errs.New(errs.Conflict, "patching has stopped: %s\n"+
+			`Remove the cause, and run "waypoint machine patch -all"`, round.GetError())
+	case round.GetCanceled() && isOwn:
+		return errs.New(errs.Conflict, "somebody has canceled the patching")
+	}
+	return err
+}
