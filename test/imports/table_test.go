@@ -19,6 +19,8 @@ func libraries() []library {
 		{"github.com/aws/smithy-go", "the escaping of paths that these signatures need"},
 		{"filippo.io/age", "encrypts objects in the cluster's bucket, in a format that a standard tool reads"},
 		{"github.com/miekg/dns", "the messages and the server of the cluster's zone"},
+		{"github.com/libdns/cloudflare", "DNS records at Cloudflare"},
+		{"github.com/libdns/libdns", "the types of those records"},
 		{"github.com/hanwen/go-fuse/v2", "file systems that fail on command, in tests"},
 		{"google.golang.org/grpc", "every call between processes"},
 		{"github.com/hashicorp/go-hclog", "the logger that Raft and gossip want"},
