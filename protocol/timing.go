@@ -93,5 +93,8 @@ const OutcomeStep = 20 * time.Second
 // AddressTTL is how long resolvers may keep the addresses of an app's name in the cluster's zone.
 const AddressTTL = 10 * time.Second
 
+// ProviderTTL is the TTL of the records that the leader adds at a DNS provider. Few providers allow less.
+const ProviderTTL = time.Minute
+
 // ServerPath is where the URL service answers with the ID of its node, whatever the host.
 const ServerPath = "/.well-known/waypoint/server"
