@@ -196,6 +196,7 @@ func sharedSettings(s *survey) []setting {
 		{"log_history", "7d"},
 		{"archive_dir", "/var/lib/waypoint-archives"},
 	}
+	all = append(all, providerSettings(s)...)
 	return filter(all, func(s setting) bool { return s.value != "" })
 }
 

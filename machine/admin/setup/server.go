@@ -81,6 +81,11 @@ func (s *Setup) startServers(ctx context.Context) error {
 		return err
 	}
 	joining := filter(s.Plan.Machines, func(m *Machine) bool { return m.firstStart == join })
+	for _, m := range joining { // They all read from the same host, which takes one call at a time.
+		if err := s.copyProviderFiles(ctx, m); err != nil {
+			return fmt.Errorf("%s: %w", m.Name, err)
+		}
+	}
 	return onEach(joining, func(m *Machine) error {
 		s.options.Progress(m.Name, "adding a server")
 		// If the cluster has admitted the server already, only the same token lets the server go on.
