@@ -18,6 +18,7 @@ import (
 
 	"waypoint/agent/archiver"
 	"waypoint/agent/edge"
+	"waypoint/agent/edge/zone/provider"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/notify"
 	"waypoint/api/nodepb"
@@ -55,6 +56,7 @@ type Agent struct {
 	edge           *edge.Edge
 	appPorts       *edge.Ports // nil if the node serves no URLs
 	links          *link.Pool  // connects the edge to the writers of volumes
+	dnsProvider    *provider.Provider
 	hostnames      *rpchostname.Service
 	uploads        *uploads.Store
 	images         *rpcimage.Service

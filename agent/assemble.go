@@ -89,6 +89,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	if err := a.newZone(store); err != nil {
 		return err
 	}
+	a.newDNSProvider(cfg.DNSProvider, store)
 	a.allVitals = a.newVitalsCache(cfg.DataDir)
 	a.restarts = &notify.RestartCounter{Store: store, Now: c.Consensus.Clock.Now}
 	a.newLeaderTasks(cfg, store)
@@ -174,11 +175,12 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	a.whileLeader("jobs", a.jobs.Run)
 
 	certificates := certs.New(certs.Config{
-		Store:   store,
-		Sealer:  keyring,
-		Account: a.acmeAccount,
-		Now:     now,
-		Logger:  a.logger.Named("certs"),
+		Store:    store,
+		Sealer:   keyring,
+		Account:  a.acmeAccount,
+		Provider: a.dnsProvider,
+		Now:      now,
+		Logger:   a.logger.Named("certs"),
 	})
 	a.afterRestore("certificates", certificates.Run)
 
@@ -380,6 +382,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 		Instances: a.instances,
 		Runners:   a.runners,
 		Archives:  a.archives.Status,
+		DNS:       a.dnsProvider.Status,
 		Authority: c.Authority.Status,
 		Visited:   a.edge.Visits.Recent,
 		UnusedFor: a.activity.UnusedFor,

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/agent/archiver"
+	"waypoint/agent/edge/zone/provider"
 	"waypoint/agent/leader/rollout"
 	"waypoint/cluster"
 	"waypoint/errs"
@@ -45,6 +46,7 @@ type Config struct {
 	RetryJoin       string // API addresses, separated by commas, at which to look for nodes whose addresses changed
 	URL             URLConfig
 	HTTP            HTTPConfig
+	DNSProvider     provider.Settings
 	TokenCalls      uint // calls per second that the node takes from each token; the default is DefaultTokenCalls
 
 	Profile  string // the timers of the cluster: "lan" or "wan"
@@ -154,6 +156,7 @@ func (c Config) Mistakes() []*SettingError {
 	}
 	c.archiveMistakes(wrong)
 	c.logMistakes(wrong)
+	c.DNSProvider.Check(wrong)
 	if (c.HTTP.Cert == "") != (c.HTTP.Key == "") {
 		wrong("http-cert", c.HTTP.Cert, "a certificate needs its key: give both -http-cert and -http-key, or neither")
 	}

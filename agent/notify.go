@@ -74,7 +74,11 @@ func (a *Agent) newVitalsCache(dataDir string) *vitals.Cache {
 // askVitals asks a node, which may be this one, for its vitals and the status of its archives.
 func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.StatusResponse, error) {
 	if nodeID == a.cluster.Self.GetId() {
-		return &nodepb.StatusResponse{Archives: a.archives.Status(), Vitals: a.vitals(dataDir)}, nil
+		return &nodepb.StatusResponse{
+			Archives:    a.archives.Status(),
+			DnsProvider: a.dnsProvider.Status(),
+			Vitals:      a.vitals(dataDir),
+		}, nil
 	}
 	conn, err := a.cluster.Peers.Peer(nodeID)
 	if err != nil {

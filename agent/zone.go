@@ -12,6 +12,7 @@ import (
 
 	"waypoint/agent/edge/zone"
 	"waypoint/agent/edge/zone/probe"
+	"waypoint/agent/edge/zone/provider"
 	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
@@ -103,6 +104,15 @@ func (a *Agent) newZone(store *state.Store) (err error) {
 	monitor := probe.Monitor{Store: store, NodeID: self.GetId(), Ask: a.askToProbe, Logger: a.logger.Named("zone")}
 	a.whileLeader("zone", monitor.Run)
 	return nil
+}
+
+// newDNSProvider makes the node announce its DNS provider, and keep the records there while it leads.
+func (a *Agent) newDNSProvider(settings provider.Settings, store *state.Store) {
+	a.cluster.Self.DnsProvider = settings.Public()
+	a.dnsProvider = provider.New(settings, store, a.logger.Named("dns"))
+	if settings.Provider != "" {
+		a.afterRestore("DNS provider", a.dnsProvider.Run)
+	}
 }
 
 // serveZone answers DNS queries until ctx ends, if the node has a port for them.

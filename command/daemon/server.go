@@ -36,6 +36,7 @@ func newServerSettings() *serverSettings {
 	nodeFlags(s.Flags, &s.node)
 	webFlags(s.Flags, &s.node)
 	urlFlags(s.Flags, &s.node)
+	dnsProviderFlags(s.Flags, &s.node.DNSProvider)
 	auditFlags(s.Flags, &s.node)
 	appLogFlags(s.Flags, &s.node)
 	raftFlags(s.Flags, &s.node)
@@ -96,7 +97,8 @@ func (s *serverSettings) load(env *cli.Env) (*serverSettings, error) {
 			cfg.Restore, cfg.Keyring = "", ""
 		}
 	}
-	if err := readDrainURLs(env, &cfg.Drains); err != nil {
+	cfg.DNSProvider.CloudflareURL = env.Getenv("CLOUDFLARE_BASE_URL")
+	if err := readSecrets(env, cfg); err != nil {
 		return nil, err
 	}
 	return next, next.verify()

@@ -6,6 +6,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/agent"
+	"waypoint/agent/edge/zone/provider"
 	"waypoint/command/cli"
 	"waypoint/internal/logs/drain"
 	"waypoint/internal/logs/history"
@@ -61,6 +62,16 @@ func urlFlags(f *cli.Flags, cfg *agent.Config) {
 	f.String(&cfg.URL.PublicAddrs, "public-addr", "", complete.PredictSet(agent.PublicAuto),
 		"IP `addresses` at which visitors reach this server, with commas between them; "+
 			"or auto, for the one at which other servers do"+remembered+"auto")
+}
+
+// dnsProviderFlags adds the settings with which the leader keeps records at the user's DNS provider.
+func dnsProviderFlags(f *cli.Flags, s *provider.Settings) {
+	f.String(&s.Provider, "dns-provider", "",
+		complete.PredictOr(complete.PredictSet(provider.Cloudflare), complete.PredictFiles("*")),
+		"keep the addresses of the servers that are up at this DNS `provider`: cloudflare, or the absolute path of a program")
+	f.String(&s.Token, "dns-token", "", complete.PredictAnything, "API `token` for -dns-provider; @file reads it from a file")
+	f.String(&s.Names, "dns-names", "", complete.PredictAnything,
+		"`names` to keep at -dns-provider, with commas between them, like example.com,*.apps.example.com")
 }
 
 // auditFlags adds the settings of the audit log.
@@ -130,10 +141,10 @@ func appLogFlags(f *cli.Flags, cfg *agent.Config) {
 		"keep lines of this `size` on disk for each drain while its target fails: MiB, or like 1GB")
 }
 
-// readDrainURLs replaces "@file" by the URL in that file.
-func readDrainURLs(env *cli.Env, cfg *agent.DrainConfig) (err error) {
-	for _, url := range []*string{&cfg.Loki, &cfg.OTLP, &cfg.Syslog} {
-		if *url, err = cli.ReadTrimmed(env, *url); err != nil {
+// readSecrets replaces "@file" by the URL or token in that file.
+func readSecrets(env *cli.Env, cfg *agent.Config) (err error) {
+	for _, secret := range []*string{&cfg.Drains.Loki, &cfg.Drains.OTLP, &cfg.Drains.Syslog, &cfg.DNSProvider.Token} {
+		if *secret, err = cli.ReadTrimmed(env, *secret); err != nil {
 			return cli.InvalidSettings(err)
 		}
 	}

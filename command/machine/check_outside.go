@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"waypoint/agent/edge/zone"
@@ -52,6 +53,7 @@ func addOutsideView(ctx context.Context, cc cli.Conn, resolvers []string, result
 	limited, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
 	view := dnsView{result: result, Lookups: checker.LookUp(limited), addrs: map[string][]netip.Addr{}}
+	view.members = members.GetMembers()
 	for _, status := range machines.GetMachines() {
 		view.addrs[status.GetMachine().GetName()] = visitorAddrs(status.GetMachine(), checker.Nodes)
 	}
@@ -111,8 +113,9 @@ func visitorAddrs(machine *machinepb.Machine, servers []*clusterpb.Node) []netip
 // dnsView adds to a check what follows from the answers of DNS.
 type dnsView struct {
 	zonecheck.Lookups
-	result *machinepb.CheckResponse
-	addrs  map[string][]netip.Addr // of the machines, by their names
+	result  *machinepb.CheckResponse
+	members []*clusterpb.Member
+	addrs   map[string][]netip.Addr // of the machines, by their names
 }
 
 func (v dnsView) addFindings() {
@@ -152,21 +155,27 @@ func (v dnsView) checkHost(host zonecheck.Lookup) {
 	if (host.InZone && v.Delegated) || len(v.machinesAt(host.Addrs)) == 0 {
 		return
 	}
-	finding.Text = host.Host + " is down: DNS has only this machine's address for it"
+	var sites string
+	if strings.HasPrefix(host.Host, "*.") {
+		sites = " (sites: " + strings.Join(v.Labels, ", ") + ")"
+	}
+	finding.Text = host.Host + " is down: DNS has only this machine's address for it" + sites
 	if v.addIfOnOneMachine(host.Addrs, finding) {
 		return
 	}
 	finding.Text = host.Host + " has fixed addresses in DNS, so visitors wait for a machine that is off"
-	if v.Delegated { // An ALIAS record cannot be told from fixed addresses.
+	if host.KeptAs != "" {
+		reason, remedy := v.providerFault(host)
+		if reason == "" {
+			return
+		}
+		finding.Text = host.Host + " would stay on a machine that is off: " + reason
+		finding.Remedy = remedy
+	} else if v.Delegated { // An ALIAS record cannot be told from fixed addresses.
 		finding.Text += ", unless an ALIAS record follows the cluster's zone"
 	}
-	// The servers note it themselves if they do not answer for their domain.
-	notedByServers := slices.ContainsFunc(v.result.GetFindings(), func(f *machinepb.Finding) bool {
-		return f.GetKind() == check.FixedDNS && f.GetApp() == nil
-	})
-	if !host.InZone || !notedByServers {
-		v.note(finding)
-	}
+	finding.Text += sites
+	v.note(finding)
 }
 
 // machinesAt returns the checks of the machines that have any of the addresses.

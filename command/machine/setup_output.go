@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"waypoint/agent/edge/zone"
+	"waypoint/api/clusterpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
@@ -68,6 +69,9 @@ func dnsRecords(result *setup.Result) []dnsRecord {
 	if domain == "" || domain == "localhost" || result.URLs.GetOff() {
 		return records
 	}
+	if isKeptAtProvider(result) {
+		return records
+	}
 	servers := zone.NameServers(result.Nodes, domain)
 	for _, server := range servers {
 		records = append(records, dnsRecord{domain, "NS", server.Host + "."})
@@ -79,6 +83,11 @@ func dnsRecords(result *setup.Result) []dnsRecord {
 		records = append(records, addressRecords(server.Host, server.Addrs)...)
 	}
 	return records
+}
+
+// isKeptAtProvider reports whether the servers create the records for the cluster's domain themselves.
+func isKeptAtProvider(result *setup.Result) bool {
+	return clusterpb.KeptAtProvider(result.Nodes, "*."+result.URLs.GetDomain())
 }
 
 func addressRecords(host string, addrs []netip.Addr) (records []dnsRecord) {
@@ -152,7 +161,7 @@ func showResult(w io.Writer, result *setup.Result) {
 	if records := dnsRecords(result); len(records) > 0 {
 		paragraph(`Create these records at your DNS provider, and check them with "waypoint operator url check":`)
 		showRecords(w, records)
-	} else if !result.URLs.GetOff() {
+	} else if !result.URLs.GetOff() && !isKeptAtProvider(result) {
 		paragraph(`To give apps names that visitors find, run "waypoint operator url -domain=apps.example.com".`)
 	}
 	if url := uiURL(result); url != "" {

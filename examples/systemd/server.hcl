@@ -49,6 +49,12 @@ data_dir = "/var/lib/waypoint"
 # Where the node answers DNS queries about the domain of apps (UDP and TCP), or "off".
 # dns_addr = ":53"
 
+# The leader keeps the addresses of the servers that are up in these names at your DNS provider:
+# "cloudflare", or the path of a program. All servers must have the same.
+# dns_provider = "cloudflare"
+# dns_token = "TOKEN"
+# dns_names = "example.com,*.apps.example.com"
+
 # The IP addresses at which visitors reach this machine, if not that of advertise.
 # public_addr = "203.0.113.11,2001:db8::11"
 

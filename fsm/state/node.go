@@ -40,6 +40,20 @@ func (tx *Tx) Zone() string {
 	return settings.GetDomain()
 }
 
+// SteersVisitors reports whether the cluster keeps visitors away from servers that are down or drained, with its
+// own zone or through a DNS provider.
+func (tx *Tx) SteersVisitors() bool { return tx.Zone() != "" || clusterpb.HasDNSProvider(tx.Nodes()) }
+
+// WildcardDomain returns the cluster's domain if the cluster can answer ACME's challenges for its wildcard, in its
+// own zone or at a DNS provider. Otherwise it returns "".
+func (tx *Tx) WildcardDomain() string {
+	settings := tx.URLSettings()
+	if !settings.GetOff() && clusterpb.KeptAtProvider(tx.Nodes(), "*."+settings.GetDomain()) {
+		return settings.GetDomain()
+	}
+	return tx.Zone()
+}
+
 // Nodes lists all server nodes, sorted by name.
 func (tx *Tx) Nodes() []*clusterpb.Node {
 	return slices.Collect(tx.tables.nodes.ascend(tx, "name", nil))

@@ -108,6 +108,7 @@ func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*
 			m.Instances = answer.GetInstances()
 			m.Runners = answer.GetRunners()
 			m.Logs = answer.GetLogs()
+			m.FailedDnsNames = answer.GetDnsProvider().GetFailedNames()
 		}
 	}
 	return &clusterpb.MembersResponse{

@@ -22,6 +22,8 @@ const (
 	// resolverMemory is how long resolvers may still return a drained node's address. The 2 s beyond the TTL are for
 	// all servers to see the drain, and for resolvers that count whole seconds.
 	resolverMemory = protocol.AddressTTL + 2*time.Second
+	// providerMemory is the same for records at a DNS provider, which needs time to publish a change.
+	providerMemory = protocol.ProviderTTL + 15*time.Second
 	// browserMemory is how long Chromium keeps addresses, whatever their TTL.
 	browserMemory = time.Minute
 )
@@ -80,8 +82,8 @@ func (s *Service) DrainStatus(
 		Connected: groupInstances(connected(tx, node)),
 	}
 	countVoters(reply, members, answers, tx.Meta().Index)
-	if tx.Zone() != "" && node.GetUrlAddr() != "" && node.GetDrainedAt() != nil {
-		reply.DnsWait = dnsWait(s.cfg.Now().Sub(node.GetDrainedAt().AsTime()), own.GetVisited())
+	if tx.SteersVisitors() && node.GetUrlAddr() != "" && node.GetDrainedAt() != nil {
+		reply.DnsWait = dnsWait(tx, s.cfg.Now().Sub(node.GetDrainedAt().AsTime()), own.GetVisited())
 	}
 	drained := node.GetDrainedAt() != nil && reply.GetDnsWait() == nil
 	idle := !reply.GetLeader() && reply.GetInstances()+reply.GetRunners() == 0
@@ -90,9 +92,12 @@ func (s *Service) DrainStatus(
 	return reply, nil
 }
 
-// dnsWait returns how much longer visitors may come to a node that was taken out of the zone elapsed ago, or nil.
-func dnsWait(elapsed time.Duration, visited bool) *durationpb.Duration {
+// dnsWait returns how much longer visitors may come to a node that was taken out of DNS elapsed ago, or nil.
+func dnsWait(tx *state.Tx, elapsed time.Duration, visited bool) *durationpb.Duration {
 	wait := resolverMemory - elapsed
+	if clusterpb.HasDNSProvider(tx.Nodes()) {
+		wait = providerMemory - elapsed
+	}
 	if wait <= 0 && visited {
 		wait += browserMemory
 	}

@@ -230,4 +230,9 @@ func TestADrainWaitsUntilVisitorsHaveForgottenTheNode(t *testing.T) {
 	waits(12, false, 0)
 	waits(12, true, 60)
 	waits(72, true, 0)
+
+	node.DnsAddr, node.DnsProvider = "", &clusterpb.DNSProvider{Name: "cloudflare"}
+	f.Lead(&commandpb.Command_NodeUpsert{NodeUpsert: &commandpb.NodeUpsert{Node: node}})
+	waits(12, false, 63)
+	waits(75, false, 0)
 }

@@ -33,6 +33,7 @@ type Local struct {
 	Instances Attached
 	Runners   Attached
 	Archives  func() *clusterpb.ArchiveStatus
+	DNS       func() *nodepb.DNSProviderStatus
 	Authority func() *clusterpb.NodeAuthority
 	Visited   func() bool // see nodepb.StatusResponse
 	Vitals    func() *nodepb.Vitals
@@ -51,6 +52,7 @@ func (l Local) Status() *nodepb.StatusResponse {
 		CallersSince:      timestamppb.New(since),
 		CallersIncomplete: !complete,
 		Archives:          l.Archives(),
+		DnsProvider:       l.DNS(),
 		Authority:         l.Authority(),
 		Visited:           l.Visited(),
 	}

@@ -96,6 +96,13 @@ func machineExamples() map[problems.Kind]example {
 			w.servers[1].Node.DrainedAt = in(0)
 		}},
 		problems.QuorumAtRisk: {"quorum/cluster/", "add a third", func(w *world) { w.servers[2].Suffrage = "nonvoter" }},
+		problems.DNSProviderFails: {"server/dns-provider/fails/", "b cannot update the DNS provider", func(w *world) {
+			put(w, w.servers[1].GetNode())
+			w.vitals["id-b"].DnsProvider = &nodepb.DNSProviderStatus{Error: "403 Forbidden"}
+		}},
+		problems.DNSProviderDiffers: {"server/dns-provider/differs/", "different settings", func(w *world) {
+			put(w, &clusterpb.Node{Id: "id-b", Name: "b", DnsProvider: &clusterpb.DNSProvider{Name: "cloudflare"}})
+		}},
 		problems.ArchivesLate: {"backup/archives/id-b/", "archives of server b are late", func(w *world) {
 			w.vitals["id-b"].Archives = &clusterpb.ArchiveStatus{Every: durationpb.New(time.Hour), Error: "no space"}
 		}},

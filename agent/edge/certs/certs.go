@@ -34,8 +34,9 @@ type Sealer interface {
 
 // Config configures the task.
 type Config struct {
-	Store  *state.Store
-	Sealer Sealer
+	Store    *state.Store
+	Sealer   Sealer
+	Provider Provider
 	// Account returns the key of the cluster's account with ACME servers.
 	Account  func() (crypto.Signer, error)
 	ACME     *http.Client     // calls the ACME server; default: http.DefaultClient
@@ -114,7 +115,7 @@ func (t *leaderTerm) do(ctx context.Context, s step) error {
 		t.askRenewal(ctx, s.name)
 		return t.recordIssuer(ctx, s.name)
 	case dropChallenge:
-		return setChallenge(ctx, t.lead, &hostnamepb.Challenge{Token: s.name})
+		return t.removeChallenge(ctx, s.name)
 	case dropCertificate:
 		kind := &commandpb.Command_CertificateDelete{CertificateDelete: &commandpb.CertificateDelete{Name: s.name}}
 		_, err := t.lead.Apply(ctx, &commandpb.Command{Kind: kind})

@@ -25,12 +25,13 @@ const (
 // solver puts the answers to one type of challenges into the state. It implements acmez.Solver
 // and acmez.Waiter.
 type solver struct {
-	term     *leaderTerm
-	kind     hostnamepb.ChallengeType
-	acmeType string
-	name     string // the value of hostnamepb.Challenge.Name
-	where    string // where the ACME server checks, in words for messages
-	used     bool   // the ACME server has posed a challenge
+	term       *leaderTerm
+	kind       hostnamepb.ChallengeType
+	acmeType   string
+	name       string // the value of hostnamepb.Challenge.Name
+	where      string // where the ACME server checks, in words for messages
+	used       bool   // the ACME server has posed a challenge
+	atProvider bool   // the answer goes to the DNS provider too
 }
 
 // solvers returns the ways to prove that a name is the cluster's, in the order in which to try them.
@@ -43,30 +44,28 @@ func (t *leaderTerm) solvers(ctx context.Context, name string) ([]*solver, error
 	if zone := zoneOf(tx); zone != "" {
 		record := state.ChallengeName(zone)
 		if name == "*."+zone || t.isAlias(ctx, state.ChallengeName(name), record) {
-			return []*solver{{
-				term:     t,
-				kind:     hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS,
-				acmeType: acme.ChallengeTypeDNS01,
-				name:     record,
-				where:    "DNS",
-			}}, nil
+			return []*solver{t.dnsSolver(record, t.Provider.Keeps("*."+zone))}, nil
 		}
+	}
+	var solvers []*solver
+	if t.Provider.Keeps(name) && allChallenges(tx) {
+		solvers = append(solvers, t.dnsSolver(state.ChallengeName(name), true))
 	}
 	// ACME servers count failures, so a name that is not in DNS is not ordered at first. After maxFailures the
 	// ACME server is asked anyway, because its resolver may know more than this node's.
-	if tx.Certificate(name).GetFailures() < maxFailures {
+	if len(solvers) == 0 && tx.Certificate(name).GetFailures() < maxFailures {
 		_, err := t.Resolver.LookupHost(ctx, name+".")
 		if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsNotFound {
 			return nil, fmt.Errorf("%s has no address in DNS: see \"waypoint operator url check\"", name)
 		}
 	}
-	solvers := []*solver{{
+	solvers = append(solvers, &solver{
 		term:     t,
 		kind:     hostnamepb.ChallengeType_CHALLENGE_TYPE_HTTP,
 		acmeType: acme.ChallengeTypeHTTP01,
 		name:     name,
 		where:    "port 80",
-	}}
+	})
 	if allChallenges(tx) {
 		solvers = append(solvers, &solver{
 			term:     t,
@@ -77,6 +76,17 @@ func (t *leaderTerm) solvers(ctx context.Context, name string) ([]*solver, error
 		})
 	}
 	return solvers, nil
+}
+
+func (t *leaderTerm) dnsSolver(record string, atProvider bool) *solver {
+	return &solver{
+		term:       t,
+		kind:       hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS,
+		acmeType:   acme.ChallengeTypeDNS01,
+		name:       record,
+		where:      "DNS",
+		atProvider: atProvider,
+	}
 }
 
 // isAlias reports whether a name has a CNAME record with that target.
@@ -96,17 +106,32 @@ func (s *solver) Present(ctx context.Context, c acme.Challenge) error {
 	if s.kind == hostnamepb.ChallengeType_CHALLENGE_TYPE_DNS {
 		row.Answer = c.DNS01KeyAuthorization()
 	}
-	return setChallenge(ctx, s.term.lead, row)
+	// The row comes first, so that the next leader knows what to remove at the provider.
+	if err := setChallenge(ctx, s.term.lead, row); err != nil || !s.atProvider {
+		return err
+	}
+	if err := s.term.Provider.SetChallenge(ctx, s.name, row.GetAnswer(), true); err != nil {
+		// The reason is only for admins, but the users of a project see why its order has failed.
+		s.term.Logger.Warn("cannot add a challenge at the DNS provider", "error", err)
+		return errProvider
+	}
+	return nil
 }
 
 // Wait implements acmez.Waiter. It gives all nodes time to learn of the challenge, because the ACME server may
 // ask any node, and asks only once.
-func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
+func (s *solver) Wait(ctx context.Context, c acme.Challenge) error {
+	if s.atProvider {
+		return s.term.awaitPublished(ctx, s.name, c.DNS01KeyAuthorization())
+	}
 	return task.Sleep(ctx, s.term.Pause)
 }
 
 // CleanUp implements acmez.Solver. It also works if the time for the order is over.
 func (s *solver) CleanUp(ctx context.Context, c acme.Challenge) error {
+	if s.atProvider {
+		return nil // The task's next step removes the challenge, so that a slow provider does not hold up this node's stop.
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
 	return setChallenge(ctx, s.term.lead, &hostnamepb.Challenge{Token: c.Token})

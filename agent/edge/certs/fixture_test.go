@@ -33,11 +33,13 @@ import (
 	"waypoint/agent/edge"
 	"waypoint/agent/edge/certs"
 	"waypoint/agent/edge/zone"
+	"waypoint/agent/edge/zone/provider"
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/dnsprovider"
 	"waypoint/test/must"
 )
 
@@ -56,6 +58,9 @@ type world struct {
 	// startACME starts another Pebble, with an authority of its own, which then is the one in issued and acme.
 	startACME func()
 
+	cloudflare *dnsprovider.Cloudflare // it has the zone hosted.test
+	queries    sync.Map                // how often each of its TXT records was asked for
+
 	account atomic.Pointer[ecdsa.PrivateKey]
 	ahead   atomic.Int64 // of the node's clock, as a time.Duration
 	asked   atomic.Int32 // for renewal information: twice for a new certificate, since acmez asks too
@@ -65,7 +70,7 @@ type world struct {
 func newWorld(t *testing.T, needsBinding bool) *world {
 	t.Setenv("PEBBLE_VA_NOSLEEP", "1")
 	t.Setenv("PEBBLE_WFE_NONCEREJECT", "0")
-	w := &world{Fixture: rpctest.New(t), t: t}
+	w := &world{Fixture: rpctest.New(t), t: t, cloudflare: dnsprovider.NewCloudflare(t, "hosted.test")}
 	w.newAccount()
 	w.OnApply(func(cmd *commandpb.Command) error {
 		if c := cmd.GetChallengeSet().GetChallenge(); c.GetAnswer() != "" {
@@ -81,6 +86,10 @@ func newWorld(t *testing.T, needsBinding bool) *world {
 	w.startACME()
 
 	task := certs.New(certs.Config{
+		Provider: provider.New(provider.Settings{
+			Provider: provider.Cloudflare, Token: dnsprovider.Token, CloudflareURL: w.cloudflare.URL,
+			Names: "hosted.test,*.hosted.test,*.apps.hosted.test,reachable.test",
+		}, w.Store, w.Logger),
 		Store: w.Store, Sealer: w.Keyring, Account: func() (crypto.Signer, error) { return w.account.Load(), nil },
 		ACME: w.acme.Client(), Logger: hclog.NewNullLogger(), Pause: time.Millisecond,
 		Now: func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) },
@@ -172,6 +181,8 @@ func (w *world) resolver(zone string) (addr string) {
 			answer.Answer, q.Name = []dns.RR{alias}, alias.Target
 		}
 		switch {
+		case dns.IsSubDomain("hosted.test.", q.Name):
+			answer.Answer = w.published(q)
 		case dns.IsSubDomain("apps.test.", q.Name):
 			found, _, err := (&dns.Client{Net: "tcp", Timeout: limit}).Exchange(new(dns.Msg).SetQuestion(q.Name, q.Qtype), zone)
 			if err != nil {

@@ -57,6 +57,10 @@ func (t *leaderTerm) order(ctx context.Context, name string) (*hostnamepb.Certif
 		if err == nil {
 			return t.newRow(name, chain, key)
 		}
+		if errors.Is(err, errProvider) {
+			reasons = append(reasons, errProvider.Error())
+			continue
+		}
 		problem, _ := errors.AsType[acme.Problem](err)
 		if _, challenged := problem.Resource.(acme.Authorization); !challenged {
 			// The failure is not one of the challenge, so another solver would not help.

@@ -62,7 +62,7 @@ func (p *planner) reset(tx *state.Tx) {
 // even if nothing changes.
 func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duration) {
 	if leftovers := tx.Challenges(); len(leftovers) > 0 {
-		// No order is running now, so an interrupted leader has left this challenge behind.
+		// No order is running now, so this challenge is from an interrupted leader, or is at the DNS provider.
 		return step{dropChallenge, leftovers[0].GetToken()}, 0
 	}
 	maps.DeleteFunc(p.renewals, func(name string, info renewalInfo) bool {
@@ -197,5 +197,5 @@ func zoneOf(tx *state.Tx) string {
 	if !allChallenges(tx) {
 		return ""
 	}
-	return tx.Zone()
+	return tx.WildcardDomain()
 }

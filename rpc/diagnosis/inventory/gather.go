@@ -124,6 +124,7 @@ func (g *gatherer) addServer(member *clusterpb.Member) {
 		Drained:     node.GetDrainedAt() != nil,
 		ServesURLs:  node.GetUrlAddr() != "",
 		ServesDNS:   node.GetDnsAddr() != "",
+		UpdatesDNS:  node.GetDnsProvider() != nil,
 	}
 }
 

@@ -100,6 +100,7 @@ type Server struct {
 	Drained     bool
 	ServesURLs  bool
 	ServesDNS   bool
+	UpdatesDNS  bool // it has a DNS provider
 }
 
 // Runner is the runner of a machine.

@@ -51,5 +51,5 @@ func (s *scan) checkOrders() {
 // needsCertificate reports whether a row is for a name that is in use. Rows outlive their hosts.
 func needsCertificate(tx *state.Tx, c *hostnamepb.Certificate) bool {
 	host, _ := tx.FindHost(c.GetName())
-	return host != nil || c.GetName() == "*."+tx.Zone()
+	return host != nil || c.GetName() == "*."+tx.WildcardDomain()
 }

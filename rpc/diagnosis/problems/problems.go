@@ -110,6 +110,7 @@ func Find(in Input) *Report {
 	s.checkURLCertificates()
 	s.checkTokens()
 	s.checkOrders()
+	s.checkDNSProvider()
 	s.checkTargets()
 	s.checkHolds()
 	s.checkJobs()

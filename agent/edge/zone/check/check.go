@@ -10,6 +10,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -53,9 +54,10 @@ const (
 // Report is what was found.
 type Report struct {
 	Domain   string   `json:"domain"`
-	Zone     bool     `json:"zone"`             // the servers answer for the domain
-	Parent   string   `json:"parent,omitempty"` // the zone that delegates the domain
-	Problems int      `json:"problems"`         // records, ports and hosts that are not OK
+	Zone     bool     `json:"zone"`               // the servers answer for the domain
+	Provider bool     `json:"provider,omitempty"` // the servers keep the domain's records at a DNS provider
+	Parent   string   `json:"parent,omitempty"`   // the zone that delegates the domain
+	Problems int      `json:"problems"`           // records, ports and hosts that are not OK
 	Records  []Record `json:"records"`
 	Ports    []Port   `json:"ports"`
 	Hosts    []Host   `json:"hosts"`
@@ -90,7 +92,7 @@ type Host struct {
 
 // Run checks everything. After ctx has ended, the report has only failures.
 func (c Checker) Run(ctx context.Context) *Report {
-	r := &Report{Domain: c.Settings.GetDomain(), Zone: c.served(), Records: []Record{}}
+	r := &Report{Domain: c.Settings.GetDomain(), Zone: c.served(), Provider: c.atProvider(), Records: []Record{}}
 	var parts task.WaitGroup
 	parts.Go(func() {
 		if r.Zone {
@@ -124,7 +126,27 @@ func (c Checker) local() bool { return c.Settings.GetDomain() == "localhost" }
 
 // served reports whether servers answer for the domain.
 func (c Checker) served() bool {
-	return !c.local() && len(zone.NameServers(c.Nodes, c.Settings.GetDomain())) > 0
+	return !c.local() && !c.atProvider() && len(zone.NameServers(c.Nodes, c.Settings.GetDomain())) > 0
+}
+
+// atProvider reports whether the servers keep the domain's wildcard at a DNS provider, so that it needs no delegation.
+func (c Checker) atProvider() bool {
+	return clusterpb.KeptAtProvider(c.Nodes, "*."+c.Settings.GetDomain())
+}
+
+// keptAs returns the name in the servers' dns_names from which a host gets its addresses, or "". Only the wildcard
+// of the cluster's domain counts: below another wildcard, a host may well have fixed records of its own.
+func (c Checker) keptAs(host string, found resolution) string {
+	if len(found.aliases) > 0 {
+		host = found.aliases[len(found.aliases)-1]
+	}
+	switch {
+	case clusterpb.KeptAtProvider(c.Nodes, host):
+		return host
+	case c.atProvider() && strings.HasSuffix(host, "."+c.Settings.GetDomain()):
+		return "*." + c.Settings.GetDomain()
+	}
+	return ""
 }
 
 // urlNodes returns the nodes that serve URLs.

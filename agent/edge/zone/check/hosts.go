@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/agent/edge/zone"
+	"waypoint/api/clusterpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/fsm/state"
 )
@@ -55,7 +56,7 @@ func (c Checker) host(ctx context.Context, h *hostnamepb.Hostname, to *url.URL) 
 	}
 	inDomain := func(alias string) bool { return dns.IsSubDomain(c.Settings.GetDomain(), alias) }
 	followsZone := c.served() && hasAddrs && slices.ContainsFunc(found.aliases, inDomain)
-	if state.IsLabel(h.GetName()) || followsZone {
+	if state.IsLabel(h.GetName()) || followsZone || c.keptAs(to.Hostname(), found) != "" {
 		return host
 	}
 	// Addresses that work but are not the servers' belong to a load balancer, which needs no advice. An ALIAS
@@ -95,6 +96,9 @@ func (c Checker) visitAll(ctx context.Context, to *url.URL, addrs []netip.Addr) 
 // advice says which records a user's own domain needs.
 func (c Checker) advice(ctx context.Context, h *hostnamepb.Hostname) string {
 	name := h.GetName()
+	if clusterpb.HasDNSProvider(c.Nodes) && (!c.served() || c.isApex(ctx, name)) {
+		return fmt.Sprintf("Add %s to dns_names on all servers, or make it an alias of a name that is there.", name)
+	}
 	addrs := join(zone.PublicAddrs(c.urlNodes()...))
 	if !c.served() {
 		return fmt.Sprintf("Give %s A and AAAA records with the addresses of all servers: %s.", name, addrs)
@@ -111,7 +115,8 @@ func (c Checker) advice(ctx context.Context, h *hostnamepb.Hostname) string {
 	}
 	return fmt.Sprintf("%s has no prefix and cannot have a CNAME. "+
 		"If its DNS host offers ALIAS, ANAME or CNAME flattening, point that to %s. "+
-		"Otherwise list all servers in A and AAAA records: %s.", name, target, addrs)
+		"Otherwise set dns_provider and dns_names on the servers, or list all servers in A and AAAA records: %s.",
+		name, target, addrs)
 }
 
 // isApex reports whether a name is the top of a zone, where other records rule out a CNAME (RFC 1034, 3.6.2).

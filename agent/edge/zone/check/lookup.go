@@ -23,6 +23,8 @@ type Lookups struct {
 	NameServers []netip.Addr
 	// Hosts has one entry for all names in the cluster's domain, and one for each domain of a user.
 	Hosts []Lookup
+	// Labels are the names of the sites in the cluster's domain, without the domain.
+	Labels []string
 }
 
 // Lookup is what DNS says about a host.
@@ -32,6 +34,7 @@ type Lookup struct {
 	Addrs []netip.Addr
 	// InZone is true if the host, or a name of which it is an alias, is in the cluster's domain.
 	InZone bool
+	KeptAs string // the name that the servers keep for the host at a DNS provider, or ""
 	Advice string // the records that a user's own domain should have
 	Err    error
 }
@@ -39,19 +42,20 @@ type Lookup struct {
 // LookUp asks DNS for the hosts of the apps. Unlike Run, it connects to no server.
 func (c Checker) LookUp(ctx context.Context) Lookups {
 	var checks []func() Lookup
-	hasLabel := false
+	var result Lookups
 	for _, h := range c.Hostnames {
 		isLabel := state.IsLabel(h.GetName())
 		switch {
 		case h.GetUrl() == "", h.GetPath() != "", strings.HasSuffix(h.GetName(), ".localhost"):
 		case !isLabel:
 			checks = append(checks, func() Lookup { return c.lookUpDomain(ctx, h) })
-		case !hasLabel && !c.local():
-			hasLabel = true
-			checks = slices.Insert(checks, 0, func() Lookup { return c.lookUpLabel(ctx, h.GetName()) })
+		case !c.local():
+			result.Labels = append(result.Labels, h.GetName())
 		}
 	}
-	var result Lookups
+	if len(result.Labels) > 0 {
+		checks = slices.Insert(checks, 0, func() Lookup { return c.lookUpLabel(ctx, result.Labels[0]) })
+	}
 	var parts task.WaitGroup
 	parts.Go(func() { result.Hosts = runAll(checks) })
 	if len(checks) > 0 && c.served() {
@@ -65,7 +69,7 @@ func (c Checker) LookUp(ctx context.Context) Lookups {
 func (c Checker) lookUpLabel(ctx context.Context, label string) Lookup {
 	domain := c.Settings.GetDomain()
 	found, err := c.resolve(ctx, label+"."+domain)
-	return Lookup{Host: "*." + domain, Addrs: found.addrs, InZone: true, Err: err}
+	return Lookup{Host: "*." + domain, Addrs: found.addrs, InZone: true, KeptAs: c.keptAs("*."+domain, found), Err: err}
 }
 
 func (c Checker) lookUpDomain(ctx context.Context, h *hostnamepb.Hostname) Lookup {
@@ -73,7 +77,8 @@ func (c Checker) lookUpDomain(ctx context.Context, h *hostnamepb.Hostname) Looku
 	inDomain := func(name string) bool { return dns.IsSubDomain(c.Settings.GetDomain(), name) }
 	lookup := Lookup{Host: h.GetName(), App: h.GetApp(), Addrs: found.addrs, Err: err}
 	lookup.InZone = inDomain(h.GetName()) || slices.ContainsFunc(found.aliases, inDomain)
-	if err == nil && !lookup.InZone {
+	lookup.KeptAs = c.keptAs(h.GetName(), found)
+	if err == nil && !lookup.InZone && lookup.KeptAs == "" {
 		lookup.Advice = c.advice(ctx, h)
 	}
 	return lookup

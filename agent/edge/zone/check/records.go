@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"waypoint/agent/edge/zone"
+	"waypoint/api/clusterpb"
 )
 
 // delegation compares the records of the parent zone with the records that the cluster needs. It asks the
@@ -114,6 +115,9 @@ func (c Checker) parent(ctx context.Context, domain string) (parent string, serv
 func (c Checker) wildcard(ctx context.Context) []Record {
 	name := "*." + c.Settings.GetDomain()
 	wanted := zone.PublicAddrs(c.urlNodes()...)
+	if c.atProvider() {
+		wanted = zone.PublicAddrs(slices.DeleteFunc(c.urlNodes(), func(n *clusterpb.Node) bool { return !zone.Listed(n) })...)
+	}
 	// No app has the label "waypoint", so only the wildcard can answer.
 	found, err := c.resolve(ctx, "waypoint."+c.Settings.GetDomain())
 	records := compare(name, wanted, found.addrs)

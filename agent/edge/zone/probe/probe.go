@@ -1,5 +1,5 @@
 // Package probe finds out which nodes' URL services answer, and records the result in the state for the zone.
-// The leader runs the probes, and only while the cluster serves its zone.
+// The leader runs the probes, and only while the cluster serves its zone or has a DNS provider.
 //
 // It must not know DNS, gRPC or Raft.
 package probe
@@ -95,7 +95,7 @@ func (m Monitor) Run(ctx context.Context, term leader.Term) error {
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
 		tx := m.Store.Read()
-		if tx.Watch(watch).Zone() == "" {
+		if !tx.Watch(watch).SteersVisitors() {
 			ticker.Stop()
 			_ = watch.Wait(ctx)
 			ticker.Reset(interval)
