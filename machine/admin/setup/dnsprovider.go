@@ -27,7 +27,7 @@ func providerSettings(s *survey) (settings []setting) {
 }
 
 // copyProviderFiles gives a new server the script and the token's file that providerSettings names.
-func (s *Setup) copyProviderFiles(ctx context.Context, m *Machine) error {
+func copyProviderFiles(ctx context.Context, s *Setup, m *Machine) error {
 	model := s.survey.providerModel()
 	if model == nil {
 		return nil

@@ -35,7 +35,7 @@ func TestAddedServerGetsTheDNSProvider(t *testing.T) {
 		{providerDir + "/../provider", script, "copy it from another server"},
 	} {
 		s, old, added := adding(t, "a", "b"), t.TempDir(), t.TempDir()
-		model := s.peers[1]
+		model := s.peers[0]
 		model.serverConfig = configOf(t, model.serverConfig.edit(nil, []setting{
 			{"dns_provider", tt.program}, {"dns_token", "@" + providerDir + "/token"}, {"dns_names", "example.com"},
 		}))
@@ -49,7 +49,7 @@ func TestAddedServerGetsTheDNSProvider(t *testing.T) {
 			model:               {Host: &Host{Shell: shellBelow{root: old}}},
 			p.Machines[0].facts: {Host: &Host{Shell: shellBelow{root: added}}},
 		}}
-		err := run.copyProviderFiles(t.Context(), p.Machines[0])
+		err := copyProviderFiles(t.Context(), run, p.Machines[0])
 		wantText(t, fmt.Sprint(err), tt.want)
 		if err == nil {
 			out, err := exec.CommandContext(t.Context(), added+tt.program, "up").Output()

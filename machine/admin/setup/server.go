@@ -82,7 +82,7 @@ func (s *Setup) startServers(ctx context.Context) error {
 	}
 	joining := filter(s.Plan.Machines, func(m *Machine) bool { return m.firstStart == join })
 	for _, m := range joining { // They all read from the same host, which takes one call at a time.
-		if err := s.copyProviderFiles(ctx, m); err != nil {
+		if err := copyProviderFiles(ctx, s, m); err != nil {
 			return fmt.Errorf("%s: %w", m.Name, err)
 		}
 	}
