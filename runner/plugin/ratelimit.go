@@ -13,7 +13,8 @@ const RateLimitRemedy = `try again later, or log in to the registry (in the proj
 // rateLimit matches the words in which Docker's two image stores and BuildKit report that status. A mere "429" is not
 // enough, because a step of a build may have got it from another server.
 var rateLimit = regexp.MustCompile(`toomanyrequests|pull rate limit|error parsing HTTP 429|` +
-	`unexpected (HTTP )?status.*429 Too Many|error from registry: (?i:.*(too many requests|rate exceeded|rate limit))`)
+	`(unexpected|unexpected HTTP|failed with) status.*429 Too Many|` +
+	`error from registry: (?i:.*(too many requests|rate exceeded|rate limit))`)
 
 // RateLimitHint returns the end of a message about a failure whose text shows a registry's rate limit, or else "".
 func RateLimitHint(failure string) string {
