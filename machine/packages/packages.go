@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/machinepb"
+	"waypoint/internal/clock"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
@@ -106,7 +107,7 @@ func (u *Updater) takeStep(ctx context.Context, now, changedAt time.Time) {
 // count runs a step, notes in facts which updates are left, and returns the text of its error.
 func (u *Updater) count(ctx context.Context, what step, facts *machinepb.Packages) string {
 	simulation, err := u.run(ctx, what)
-	facts.CheckedAt = timestamppb.Now()
+	facts.CheckedAt = timestamppb.New(clock.Now())
 	if err != nil {
 		u.logger.Warn("a step with APT has not succeeded", "step", what, "error", err)
 		return shorten.Line(err.Error(), maxError)
