@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/internal/diskspace"
+	"waypoint/internal/hostnet"
 	"waypoint/machine/cgroup"
 	"waypoint/machine/packages"
 	"waypoint/version"
@@ -34,6 +35,7 @@ func readFacts(dockerDir string) *machinepb.Facts {
 		Arch:                 runtime.GOARCH,
 		Cpus:                 uint32(runtime.NumCPU()),
 		Addrs:                readAddrs(),
+		Routes:               reportedNetworks(hostnet.Routes()),
 		SshPorts:             readSSHPorts(),
 		MemoryBytes:          cgroup.Number(memory, "MemTotal:") * kibibyte,
 		MemoryAvailableBytes: cgroup.Number(memory, "MemAvailable:") * kibibyte,

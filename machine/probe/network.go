@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
-	"strings"
+
+	"waypoint/internal/hostnet"
 )
 
 // internalInterface matches the interfaces of containers and virtual machines, and that of Waypoint's own mesh.
@@ -18,8 +18,7 @@ func describe() (*Network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the network interfaces: %w", err)
 	}
-	trie, _ := os.ReadFile("/proc/net/fib_trie") // Without it, the networks of the interfaces are the routes.
-	network := &Network{Routes: parseRoutes(string(trie))}
+	network := &Network{Routes: hostnet.Routes()}
 	for _, i := range interfaces {
 		addrs, err := i.Addrs()
 		if err != nil {
@@ -29,9 +28,6 @@ func describe() (*Network, error) {
 			prefix, err := netip.ParsePrefix(addr.String())
 			if err != nil || !prefix.Addr().IsGlobalUnicast() {
 				continue
-			}
-			if prefix.Addr().Is4() && !slices.Contains(network.Routes, prefix.Masked()) {
-				network.Routes = append(network.Routes, prefix.Masked())
 			}
 			if i.Flags&net.FlagUp != 0 && !internalInterface.MatchString(i.Name) {
 				network.Addrs = append(network.Addrs, prefix.Addr())
@@ -54,23 +50,4 @@ func defaultSource() netip.Addr {
 	}
 	defer conn.Close()
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-}
-
-// parseRoutes reads /proc/net/fib_trie, in which a line "|-- 10.0.0.0" is followed by lines like "/24 link UNICAST".
-func parseRoutes(trie string) []netip.Prefix {
-	var routes []netip.Prefix
-	var leaf string
-	for line := range strings.Lines(trie) {
-		words := strings.Fields(line)
-		switch {
-		case len(words) == 2 && words[0] == "|--":
-			leaf = words[1]
-		case len(words) > 0 && strings.HasPrefix(words[0], "/"):
-			route, err := netip.ParsePrefix(leaf + words[0])
-			if err == nil && !slices.Contains(routes, route) {
-				routes = append(routes, route)
-			}
-		}
-	}
-	return routes
 }

@@ -47,7 +47,7 @@ type Response struct {
 type Network struct {
 	// Addrs are the addresses that other machines might reach. That of the default route comes first.
 	Addrs []netip.Addr `json:"addrs"`
-	// Routes are the IPv4 networks in all routing tables.
+	// Routes are the IPv4 networks in all routing tables, without the default routes.
 	Routes []netip.Prefix `json:"routes"`
 }
 

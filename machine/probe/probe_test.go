@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"net"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -63,30 +62,5 @@ func TestProbesTellTheirOwnPortsFromOthers(t *testing.T) {
 	want := []string{"", "", "", "another machine answers", "another machine answers", "connection refused"}
 	if !slices.Equal(failures, want) {
 		t.Errorf("got %q, want %q", failures, want)
-	}
-}
-
-func TestRoutesOfAllTablesAreRead(t *testing.T) {
-	const trie = `Id 52:
-  |-- 100.101.102.103
-     /32 universe UNICAST
-Main:
-  +-- 0.0.0.0/0 3 0 5
-     |-- 0.0.0.0
-        /0 universe UNICAST
-     +-- 10.0.0.0/24 2 0 2
-        |-- 10.0.0.0
-           /24 link UNICAST
-           /8 universe UNICAST
-Local:
-     |-- 10.0.0.0
-        /24 link UNICAST
-`
-	var want []netip.Prefix
-	for _, text := range []string{"100.101.102.103/32", "0.0.0.0/0", "10.0.0.0/24", "10.0.0.0/8"} {
-		want = append(want, netip.MustParsePrefix(text))
-	}
-	if got := parseRoutes(trie); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -35,6 +35,11 @@ func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (
 		}
 	}
 	slices.Sort(answer.ServerAddrs)
+	if req.GetFence() != nil {
+		for _, machine := range tx.Machines() {
+			answer.Routes = append(answer.Routes, machine.GetFacts().GetRoutes()...)
+		}
+	}
 	for _, r := range tx.Runners() {
 		if r.GetState() == runnerpb.State_STATE_ATTACHED && r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER {
 			answer.Managers = append(answer.Managers, r.GetHost())

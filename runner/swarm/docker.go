@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/hostnet"
 	"waypoint/runner/engine"
 )
 
@@ -154,17 +155,18 @@ func hasRole(n swarm.Node, role swarm.NodeRole) bool {
 }
 
 // Init makes a swarm with this engine as its manager. The other engines reach the manager at the given IP address.
-// The swarm's networks stay away from the addresses in avoid, and if possible from the manager's.
+// The swarm's networks stay away from this machine's routes, and from the networks and addresses in avoid.
 func (Docker) Init(ctx context.Context, addr string, avoid ...string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
+	used := append(hostnet.Routes(), parseNetworks(append(avoid, addr))...)
 	_, err = e.SwarmInit(ctx, client.SwarmInitOptions{
 		ListenAddr:      listenAddr(addr),
 		AdvertiseAddr:   addr,
-		DefaultAddrPool: []netip.Prefix{networksFor(append(avoid, addr)...)},
+		DefaultAddrPool: []netip.Prefix{choosePool(used)},
 		SubnetSize:      24,
 	})
 	if err != nil {
@@ -259,24 +261,6 @@ func listenAddr(addr string) string {
 		return "[::]:" + managerPort
 	}
 	return "0.0.0.0:" + managerPort
-}
-
-// networksFor returns the pool from which the swarm takes the subnets of its networks: a half of 10.0.0.0/8 that the
-// machine's addresses are not in. If they are in both halves, the first address counts. That is the one toward the
-// servers, which containers might not reach if it were in their own network.
-func networksFor(addrs ...string) netip.Prefix {
-	lower := netip.MustParsePrefix("10.0.0.0/9")
-	upper := netip.MustParsePrefix("10.128.0.0/9")
-	for _, addr := range addrs {
-		ip, _ := netip.ParseAddr(addr) // No prefix contains an invalid address.
-		switch {
-		case lower.Contains(ip):
-			return upper
-		case upper.Contains(ip):
-			return lower
-		}
-	}
-	return lower
 }
 
 // whyUnfit says why an engine cannot be in a swarm, or returns "" if it can.

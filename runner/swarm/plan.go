@@ -36,6 +36,7 @@ type view struct {
 	longDown     map[string]bool // the IDs of the nodes that have been down for longer than a reboot takes
 
 	labels map[string]map[string]string // the labels of the machines, as plugin.Labels returns them
+	routes []string                     // the networks that any machine has a route to
 }
 
 // next returns the next step for this engine, or an error that says what its user must do.

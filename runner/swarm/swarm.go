@@ -144,6 +144,7 @@ func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, err
 		swarm:        recorded.GetSwarm(),
 		liveManagers: recorded.GetManagers(),
 		servers:      int(recorded.GetServers()),
+		routes:       recorded.GetRoutes(),
 		longDown:     longDown,
 		labels:       byMachine(recorded.GetLabels()),
 	}, nil
@@ -208,7 +209,7 @@ func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 	defer cancel()
 	switch next.action {
 	case initialize:
-		return m.initialize(ctx, j)
+		return m.initialize(ctx, j, v)
 	case join:
 		return m.join(ctx, j, v)
 	case record:
@@ -224,13 +225,18 @@ func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 	return errs.New(errs.Internal, "the swarm has no action %d", next.action)
 }
 
-func (m *Member) initialize(ctx context.Context, j job) error {
+func (m *Member) initialize(ctx context.Context, j job, v view) error {
 	addr, err := m.addr()
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(j.output, "making a swarm, whose manager is at %s\n", addr)
-	if err := m.config.Engine.Init(ctx, addr, m.routeAddr()); err != nil {
+	avoid := slices.Clone(v.routes)
+	for _, server := range m.servers() {
+		host, _, _ := net.SplitHostPort(server) // Init ignores what is no address.
+		avoid = append(avoid, host)
+	}
+	if err := m.config.Engine.Init(ctx, addr, avoid...); err != nil {
 		return err
 	}
 	// The swarm is recorded at once, or the next machine would make another swarm.
@@ -279,7 +285,7 @@ func (m *Member) join(ctx context.Context, j job, v view) error {
 			err, strings.Join(v.liveManagers, ", "), ports)
 	case m.config.New:
 		fmt.Fprintln(j.output, err)
-		return m.initialize(ctx, j)
+		return m.initialize(ctx, j, v)
 	}
 	return errs.New(errs.Unavailable, "%w. The machines must reach each other at the ports %s. "+
 		"No runner is connected whose engine manages the swarm: start those that are left. "+
