@@ -134,9 +134,12 @@ func (s *Service) report(ctx context.Context) error {
 
 // hasNews reports whether facts differ in more than the numbers that change all the time.
 func hasNews(before, now *machinepb.Facts) bool {
-	isSameMesh := before.GetMesh() == now.GetMesh() &&
+	isSameNetwork := before.GetMesh() == now.GetMesh() &&
 		slices.Equal(before.GetPublicKey(), now.GetPublicKey()) &&
-		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers())
+		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers()) &&
+		slices.Equal(before.GetRoutes(), now.GetRoutes()) &&
+		slices.Equal(before.GetHiddenSubnets(), now.GetHiddenSubnets()) &&
+		slices.Equal(before.GetBlockedNodes(), now.GetBlockedNodes())
 	isSameConfinement := before.GetConfines() == now.GetConfines() && before.GetKeepsOffline() == now.GetKeepsOffline() &&
 		slices.Equal(before.GetAddrs(), now.GetAddrs())
 	isSameIncident := func(a, b *machinepb.Incident) bool { return proto.Equal(a, b) }
@@ -144,7 +147,7 @@ func hasNews(before, now *machinepb.Facts) bool {
 		slices.EqualFunc(before.GetIncidents(), now.GetIncidents(), isSameIncident)
 	isSameSystem := before.GetRebootRequired() == now.GetRebootRequired() &&
 		proto.Equal(before.GetPackages(), now.GetPackages())
-	return !isSameMesh || !isSameConfinement || !isSameUse || before.GetProblem() != now.GetProblem() ||
+	return !isSameNetwork || !isSameConfinement || !isSameUse || before.GetProblem() != now.GetProblem() ||
 		!isSameSystem || hasStoreNews(before.GetStore(), now.GetStore())
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"waypoint/internal/hostnet"
 	"waypoint/internal/task"
 	"waypoint/machine/docker"
 )
@@ -31,16 +32,25 @@ type survey struct {
 	isAnswer bool
 	// isComplete is true if there are no other members. A worker knows only the nodes that it has contact with.
 	isComplete bool
+	// ready has the gossip addresses of the nodes that are ready, by their host names. Only a manager knows them.
+	ready map[string]netip.AddrPort
 }
 
-// watchEngine asks the engine from time to time who is in its swarm.
+// watchEngine asks the engine from time to time who is in its swarm, and looks for faults of its network.
 func (s *Service) watchEngine(ctx context.Context) error {
+	overlays := &docker.Overlays{}
+	failures := nodeFailures{}
 	for {
 		found, err := surveyEngine(ctx)
 		if err != nil {
 			s.cfg.Logger.Debug("failed to ask the Docker engine for its swarm", "error", err)
 		}
 		s.surveys.put(found)
+		namespaces, _ := overlays.Namespaces(ctx) // After an error, they are the last known ones.
+		s.swarmFaults.put(swarmFaults{
+			hiddenSubnets: hiddenSubnets(namespaces, hostnet.Routes()),
+			blockedNodes:  failures.findBlocked(ctx, found.ready),
+		})
 		if err := task.Sleep(ctx, surveyInterval); err != nil {
 			return err
 		}
@@ -91,7 +101,12 @@ func surveyEngine(ctx context.Context) (survey, error) {
 // addNodes adds the nodes of the swarm, which only a manager with a quorum can list.
 func (s *survey) addNodes(ctx context.Context, engine *client.Client) error {
 	nodes, err := engine.NodeList(ctx, client.NodeListOptions{})
+	s.ready = map[string]netip.AddrPort{}
 	for _, node := range nodes.Items {
+		addr, invalid := parseAddr(node.Status.Addr)
+		if invalid == nil && !addr.IsLoopback() && node.Status.State == swarm.NodeStateReady {
+			s.ready[node.Description.Hostname] = netip.AddrPortFrom(addr, swarmGossipPort)
+		}
 		s.add(node.Status.Addr)
 		if node.ManagerStatus != nil {
 			s.add(node.ManagerStatus.Addr)

@@ -95,6 +95,7 @@ type Service struct {
 	wishes       latest[*machinepb.WatchResponse]
 	accepted     latest[*machinepb.WatchResponse]
 	surveys      latest[survey]
+	swarmFaults  latest[swarmFaults]
 	rulesChanged latest[struct{}]
 	facts        latest[*machinepb.Facts]
 	tcpPorts     latest[[]uint16]
@@ -114,6 +115,7 @@ type keeper struct {
 	plan    plan                     // what wish means
 	refusal error                    // why a later answer was not taken
 	swarm   swarmMembers
+	faults  swarmFaults
 	dataDir string // where Docker has its data; empty if that is not known
 
 	drain       *machinepb.Drain // never from the disk, because it may have ended since
@@ -146,6 +148,7 @@ func New(cfg Config) *Service {
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
+		swarmFaults:  newLatest[swarmFaults](),
 		rulesChanged: newLatest[struct{}](),
 		facts:        newLatest[*machinepb.Facts](),
 		tcpPorts:     newLatest[[]uint16](),
@@ -205,6 +208,7 @@ func (s *Service) keep(ctx context.Context) error {
 			s.limits.Follow(wish)
 			s.packages.Follow(wish)
 			s.tcpPorts.put(validPorts(wish.GetOpenTcpPorts()))
+		case k.faults = <-s.swarmFaults:
 		case k.portError = <-s.portErrors:
 		case found := <-s.surveys:
 			wishes = s.wishes
@@ -277,6 +281,8 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.KeepsOffline = confines && k.wish.GetKeepOffline()
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
+	facts.HiddenSubnets = k.faults.hiddenSubnets
+	facts.BlockedNodes = k.faults.blockedNodes
 	facts.Store = s.cfg.Volumes.Facts()
 	facts.Limits = s.limits.Facts()
 	facts.Packages = s.packages.Facts()

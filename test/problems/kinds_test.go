@@ -89,6 +89,9 @@ func machineExamples() map[problems.Kind]example {
 		problems.ReserveMissing: {"server/reserve/b/", "Machine b keeps no reserve", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.Limits = &machinepb.Limits{NeedsReboot: true} })
 		}},
+		problems.NetworkImpaired: {"server/network/b/", "its firewall must allow", func(w *world) {
+			w.machine("a", func(m *machinepb.Machine) { m.Facts.BlockedNodes = []string{"b"} })
+		}},
 		problems.StoreUnhealthy: {"disk/store/b/", "the store on b is nearly full", func(w *world) { w.fillStore("b") }},
 		problems.RunnerLost:     {"runner/b/", "The runner on b is lost", func(w *world) { w.cutRunner("b") }},
 		problems.ServerLost:     {"server/id-b/", "Server b is lost", func(w *world) { w.servers[1].Gossip = "dead" }},

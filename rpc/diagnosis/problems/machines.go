@@ -79,6 +79,7 @@ func faults(c *inventory.Cluster, m *inventory.Machine, found map[string]*Proble
 func (s *scan) checkMachines() {
 	s.checkCPUs()
 	for _, m := range s.cluster.Machines {
+		s.checkNetwork(m)
 		s.checkStore(m)
 		s.checkReserve(m)
 		s.checkSecurityUpdates(m)
