@@ -36,6 +36,8 @@ case $(uname -r) in [2-4].* | 5.[0-9].*) echo lacksBtrfs=yes ;; esac
 	echo unfinishedPackages=yes
 ufw status | grep -q '^Status: active' && echo firewall=ufw
 firewall-cmd --state >/dev/null && echo firewall=firewalld
+iptables -w 5 -S INPUT | show inputRules
+grep -l '^\*filter' /etc/iptables/rules.v4 /etc/sysconfig/iptables | head -n 1 | show savedRules
 free freeForData /var/lib
 free freeForPrograms /usr/local
 

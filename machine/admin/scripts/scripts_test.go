@@ -107,3 +107,20 @@ func TestDockerRestartsOnlyIfItKeepsThePortOfItsOldSwarm(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRuleForTheMeshIsSavedOnceBeforeTheOthers(t *testing.T) {
+	dir := t.TempDir()
+	must.NoError(t, os.Symlink("/bin/true", filepath.Join(dir, "iptables")))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	const head = "# Ours\n*nat\n-A OUTPUT -j ACCEPT\nCOMMIT\n*filter\n:INPUT DROP [0:0]\n"
+	for _, rest := range []string{"COMMIT\n", "-A INPUT -j REJECT\nCOMMIT\n*raw\nCOMMIT\n", "[1:60] -A INPUT -j DROP\nCOMMIT\n"} {
+		path := filepath.Join(dir, "rules")
+		must.NoError(t, os.WriteFile(path, []byte(head+rest), 0o600))
+		for range 2 {
+			run(t, dir, "allow-mesh.sh", "mesh0", path)
+		}
+		if got := run(t, dir, "read-file.sh", path); got != head+"-A INPUT -i mesh0 -j ACCEPT\n"+rest {
+			t.Errorf("the rules are:\n%s", got)
+		}
+	}
+}

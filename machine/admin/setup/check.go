@@ -254,6 +254,9 @@ func checkNetwork(s *survey, p *Plan, firewallsOpen bool) (problems Problems) {
 			continue
 		}
 		add := func(format string, args ...any) { problems.addf(f.label(), format, args...) }
+		if change := p.publicChangeOf(s, m); change != nil && len(change.all) > maxPublicAddrs {
+			add("its server has %d public addresses already: change public_addr in %s", maxPublicAddrs, serverConfig)
+		}
 		taken, _ := p.takenPorts(m)
 		for _, port := range taken {
 			add("port %s is needed for %s, but %s has it: stop that program, or move it to another port",
@@ -266,6 +269,9 @@ func checkNetwork(s *survey, p *Plan, firewallsOpen bool) (problems Problems) {
 		switch owner := s.ownerOf(m.Addr, p.Machines[:i]); {
 		case !m.Addr.IsValid():
 			add("it has no address that other machines could reach: connect it to a network")
+		case f.hasOnlyIPv6() && s.cluster == nil && !s.wishes.Restores && !s.wishes.Addrs[f.Name].IsValid():
+			add("it has only IPv6, but containers need IPv4 to reach the servers and the internet: give it an IPv4 "+
+				"address, or pass -advertise=%s=%s to go on without one", f.Name, m.Addr)
 		case owner != "":
 			add(`its address %s is that of %s: pass another one with -advertise=%s=ADDRESS, `+
 				`or use "waypoint machine replace" if that machine is gone for good`, m.Addr, owner, f.Name)

@@ -65,6 +65,9 @@ func (p *Plan) stepsOf(s *survey, m *Machine) []string {
 	step(f.BuilderPackages() != "", "install %s", f.BuilderPackages())
 	step(!f.inUse(), "install Waypoint %s", f.newRelease)
 	step(f.platform.firewall != "" && p.addsTo(s, m), "open its ports in %s", f.platform.firewall)
+	step(p.allowsMesh(m), "allow the interface %s in iptables", meshInterface)
+	step(p.allowsMesh(m) && f.platform.savedRules != "", "add that rule to %s", f.platform.savedRules)
+	step(p.publicChangeOf(s, m) != nil, "restart the server with the public address %s", m.PublicAddr)
 	step(m.firstStart == bootstrap && !s.wishes.Restores, "create the cluster")
 	step(m.firstStart == bootstrap && s.wishes.Restores, "create the cluster from its saved state")
 	step(m.firstStart == join, "add a server")
@@ -99,6 +102,7 @@ func (p *Plan) notes(s *survey) (notes []string) {
 		if m.firstStart != "" && (s.cluster.node(m.Server) == nil || m.Server == s.replacedServer()) {
 			servers++
 		}
+		notes = append(notes, p.networkNotes(s, m)...)
 		note(len(f.docker.lacks) > 0 && !f.platform.has("apt-get"),
 			"%s cannot build a Dockerfile until you install Docker's plugin buildx.", m.Name)
 		note(len(m.packages) > 0 && !f.platform.has("apt-get") && !p.AwaitsUpgrade,

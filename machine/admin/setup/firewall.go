@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,9 @@ import (
 
 // meshInterface is the network interface that the machine service creates.
 const meshInterface = "waypoint0"
+
+// finalRefusal matches a rule of iptables that refuses all packets.
+var finalRefusal = regexp.MustCompile(`^-A INPUT (-m comment --comment ("[^"]*"|\S+) )?-j (DROP|REJECT)\b`)
 
 // rule lets a port be reached from an address, or from everywhere if that is invalid.
 type rule struct {
@@ -121,4 +125,32 @@ func (s *Setup) openFirewalls(ctx context.Context) error {
 		failures = append(failures, errs.New(errs.Unavailable, "%s: %s", problem.Machine, problem.Text))
 	}
 	return errors.Join(failures...)
+}
+
+// rejectsMesh reports whether the lines of "iptables -S INPUT" refuse all that they do not name, as those of Oracle
+// Cloud's images do, and do not name the mesh before that.
+func rejectsMesh(rules []string) bool {
+	for _, line := range rules {
+		switch {
+		case strings.Contains(line, " -i "+meshInterface+" "):
+			return false
+		case finalRefusal.MatchString(line):
+			return true
+		}
+	}
+	return slices.Contains(rules, "-P INPUT DROP")
+}
+
+// allowsMesh reports whether the plan adds a rule for the mesh to a machine's own rules of iptables.
+func (p *Plan) allowsMesh(m *Machine) bool {
+	return p.mesh() && m.facts.platform.rejectsMesh && m.facts.platform.firewall == ""
+}
+
+// allowMesh adds those rules. It opens no port to strangers: that is left to the admin who keeps the other rules.
+func (s *Setup) allowMesh(ctx context.Context) error {
+	return onEach(filter(s.Plan.Machines, s.Plan.allowsMesh), func(m *Machine) error {
+		s.options.Progress(m.Name, "allowing the private network in iptables")
+		return s.run(ctx, m.facts, "allow "+meshInterface+" in iptables", "allow-mesh.sh",
+			meshInterface, m.facts.platform.savedRules)
+	})
 }

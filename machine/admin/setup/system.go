@@ -62,6 +62,8 @@ type platform struct {
 	// unfinishedPackages is true if dpkg was interrupted, or is running.
 	unfinishedPackages bool
 	firewall           string // "ufw" or "firewalld" if that is active
+	rejectsMesh        bool   // the rules of iptables let no packet of the mesh in
+	savedRules         string // the file from which those rules are loaded at boot, or ""
 	// freeForData and freeForPrograms are the free bytes for /var/lib and for /usr/local.
 	freeForData, freeForPrograms uint64
 }
@@ -88,6 +90,7 @@ type engineInfo struct {
 		NodeAddr         string
 		ControlAvailable bool
 		RemoteManagers   []swarmManager
+		Cluster          struct{ DefaultAddrPool []netip.Prefix }
 	}
 }
 
@@ -185,6 +188,8 @@ func parseSystem(output string) (*System, error) {
 			lacksBtrfs:         v.has("lacksBtrfs"),
 			unfinishedPackages: v.has("unfinishedPackages"),
 			firewall:           v.text("firewall"),
+			rejectsMesh:        rejectsMesh(v["inputRules"]),
+			savedRules:         v.text("savedRules"),
 			freeForData:        v.kibibytes("freeForData"),
 			freeForPrograms:    v.kibibytes("freeForPrograms"),
 		},
