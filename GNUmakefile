@@ -133,6 +133,10 @@ test-current: testall ## as root: test databases, backups and containers with th
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
 	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
 
+.PHONY: test-kernel
+test-kernel: testall ## as root: test stores and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
+	@exec bin/tools/testall -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"
+
 .PHONY: test-compose
 test-compose: prepare-compose ## as root: run the same files with Docker Compose and with Waypoint, and compare (RUN=Ports: only some)
 	$(go_test) -count=1 -v -parallel=4 -tags=compose -run="$${RUN:-}" ./test/compose
@@ -154,7 +158,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,compose,previews,pprof
+lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
@@ -267,7 +271,7 @@ faults: prepare-faults ## as root, for two and a half hours: inject faults, run 
 setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
 
 # These install and build what the tests with a build tag need. The tests themselves have no network.
-.PHONY: prepare-compose prepare-current prepare-faults prepare-hosts prepare-kubernetes prepare-previews
+.PHONY: prepare-compose prepare-current prepare-faults prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
 prepare-compose: setup-compose
 	@test/compose/setup
 prepare-current: setup-current
@@ -279,6 +283,8 @@ prepare-faults: setup-test setup-internet setup-faults build
 prepare-hosts: setup-hosts
 	@test/hosts/setup
 	@test/compose/setup
+prepare-kernel: setup-hosts setup-kernel
+	@test/kernel/setup
 prepare-kubernetes: setup-kubernetes build
 prepare-previews: setup-test
 	@test/previews/setup

@@ -162,10 +162,30 @@ func TestRoundsStayQuickAndSmallWhileMariaDBWrites(t *testing.T) {
 		t.Error("rounds have become slower")
 	}
 
-	must.NoError(t, aged.copy.MakeLive(2, aged.last))
-	query := startMariaDB(t, aged.copy.LivePath(2)+"/db").query
+	aged.wantWholeCopy(t)
+}
+
+// MariaDB writes its pages with O_DIRECT. Here it does so all the time, and not only at its checkpoints.
+func TestMariaDBStartsFromACopy(t *testing.T) {
+	d := emptyDatabase(t)
+	method := d.query(`set global innodb_max_dirty_pages_pct = 0; select @@innodb_flush_method;`)
+	if method != "O_DIRECT" {
+		t.Fatalf("MariaDB writes with %s", method)
+	}
+	for range 50 {
+		d.change(&rounds{})
+	}
+	wantDamage(t, d.writer, d.path(""))
+	wantSame(t, d.writer.SnapshotPath(d.last), d.copy.SnapshotPath(d.last))
+	d.wantWholeCopy(t)
+}
+
+// wantWholeCopy starts another MariaDB with the copy's last round, as after a takeover.
+func (d *database) wantWholeCopy(t *testing.T) {
+	must.NoError(t, d.copy.MakeLive(2, d.last))
+	query := startMariaDB(t, d.copy.LivePath(2)+"/db").query
 	rows, check := query("select count(*) from w.t;"), query("check table w.t extended;")
-	if rows != fmt.Sprint(aged.rows) || !strings.HasSuffix(check, "OK") {
-		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, aged.rows, check)
+	if rows != fmt.Sprint(d.rows) || !strings.HasSuffix(check, "OK") {
+		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, d.rows, check)
 	}
 }

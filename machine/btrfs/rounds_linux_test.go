@@ -83,6 +83,33 @@ func TestChangedSeesEveryWrite(t *testing.T) {
 	}
 }
 
+// Direct writes do not wait for a snapshot, and go to their old place in files that are preallocated or without COW.
+func TestDirectWritesDuringRoundsArrive(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.shell(`touch nocow; chattr +C nocow; fallocate -l 4M nocow; fallocate -l 4M reserved; yes | head -c 4M >compressed`)
+	var files []*os.File
+	for _, name := range []string{"nocow", "reserved", "compressed", "sparse"} {
+		files = append(files, p.open(name, unix.O_DIRECT))
+	}
+	page, random := mapped(t, nil, 16*kib), rand.New(rand.NewPCG(1, 0))
+	p.round()
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < 400 && err == nil; i++ {
+			copy(page, noise(len(page)))
+			_, err = files[i%len(files)].WriteAt(page, random.Int64N(1000)*4*kib)
+		}
+		done <- err
+	}()
+	for len(done) == 0 {
+		p.send()
+	}
+	must.NoError(t, <-done)
+	p.round()
+}
+
 func TestChangedDoesNotWriteForOthers(t *testing.T) {
 	t.Parallel()
 	cfg := btrfstest.New(t)

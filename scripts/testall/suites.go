@@ -50,12 +50,24 @@ func allSuites() []*suite {
 			wrapper: []string{"test/current/enter", "env", "WAYPOINT_TEST_POSTGRES=" + postgres},
 		}
 	}
+	kernel := func(version string) *suite {
+		enter, _ := filepath.Abs("test/kernel/enter") // Without a working directory, the list fails first.
+		return &suite{
+			name:    "kernel-" + version,
+			tags:    "faults,kernel",
+			prepare: []string{"make", "prepare-kernel"},
+			flags:   []string{"-p=1", fmt.Sprintf("-exec='%s' %s", enter, version)},
+			list:    []string{"test/kernel/list"},
+		}
+	}
 	return []*suite{
 		tagged("compose", "-parallel=4"),
 		tagged("kubernetes"),
 		tagged("previews", "-parallel=2"),
 		current("18"),
 		current("17"),
+		kernel("6.1"),
+		kernel("6.12"),
 		tagged("hosts"),
 		tagged("faults", "-p=1"), // Many of these tests measure pauses.
 	}

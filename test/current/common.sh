@@ -8,11 +8,11 @@ fail() {
 	exit 1
 }
 
-# mirror prints the address of the Debian mirror that this machine uses.
+# mirror [LABEL] prints the address of the mirror that this machine uses for Debian, or for Debian-Security.
 mirror() {
 	local found
 	# shellcheck disable=SC2016 # apt expands it
-	found=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
+	found=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' "Label: ${1:-Debian}" | sed -n 1p)
 	[[ -n $found ]] || fail 'apt knows no Debian mirror: run "apt-get update" on a machine with Debian'
 	echo "$found"
 }
