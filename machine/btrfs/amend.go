@@ -14,6 +14,8 @@ import (
 type amender struct {
 	root          *os.Root // the snapshot
 	parent        uint64   // the ID of the parent, or 0
+	files         salvager
+	buffer        []byte // for the data of one command
 	withoutClones bool
 	out           *holeWriter
 
@@ -39,7 +41,9 @@ func (a *amender) pass(ctx context.Context, c command) error {
 	case c.kind == cmdChown && a.parent != 0:
 		a.chowned = c.text(attrPath)
 	case c.kind == cmdClone && a.withoutClones:
-		return a.replaceClone(ctx, c)
+		return a.replaceByData(ctx, c.with(attrSize, c.get(attrCloneSize)))
+	case c.kind == cmdUpdateExtent:
+		return a.replaceByData(ctx, c)
 	}
 	return a.out.write(c)
 }
@@ -57,15 +61,13 @@ func (a *amender) restoreMode(ctx context.Context, path string) error {
 	return a.out.write(command{cmdChmod, []attribute{{attrPath, []byte(path)}, {attrMode, mode}}})
 }
 
-// replaceClone writes the data that a command would take from another file.
-func (a *amender) replaceClone(ctx context.Context, c command) error {
+// replaceByData writes the data of which a command has only the place.
+func (a *amender) replaceByData(ctx context.Context, c command) error {
 	name, err := a.find(ctx, c.text(attrPath))
 	if err != nil {
 		return err
 	}
-	extent := c.with(attrSize, c.get(attrCloneSize))
-	buffer := make([]byte, maxData)
-	return inRoot(a.root, name, func(file *os.File) error { return fillExtent(ctx, extent, file, buffer, a.out) })
+	return inRoot(a.root, name, func(file *os.File) error { return a.fillExtent(ctx, c, file, name) })
 }
 
 // find returns where the snapshot has the file that has a path at this point of the stream.

@@ -47,3 +47,9 @@ func (s *Store) Supervise(ctx context.Context, work func() error) error {
 // Grow and Shrink do at once what Run does in time.
 func (s *Store) Grow()                            { s.grow() }
 func (s *Store) Shrink(ctx context.Context) error { return s.shrink(ctx) }
+
+// TearsWrites reports whether direct writes can leave wrong checksums with this kernel.
+func (s *Store) TearsWrites() bool { return s.tearsWrites(s.cfg.volumes()) }
+
+// PretendTornWrites makes the store act as if they could, or could not.
+func (s *Store) PretendTornWrites(tears bool) { s.tearsWrites = func(string) bool { return tears } }

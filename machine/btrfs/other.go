@@ -48,3 +48,8 @@ func inodeOf(fs.FileInfo) inode                            { return inode{} }
 
 func (*Store) shrink(context.Context) error                  { return Supported() }
 func eachExtent(context.Context, string, func(extent)) error { return Supported() }
+
+func blockAt(*os.File, uint64) (block, error)        { return block{}, Supported() }
+func readUnchecked(*os.File, uint64) ([]byte, error) { return nil, Supported() }
+func tearsWrites(string) bool                        { return false }
+func isCached(_, _ string, _ uint64, _ block) bool   { return false }

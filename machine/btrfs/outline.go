@@ -114,10 +114,9 @@ func nextChange(changes map[string][]int, file string, after int) int {
 
 // fill writes the stream with the data from the snapshot.
 func (o *outline) fill(ctx context.Context, a *amender) (err error) {
-	buffer := make([]byte, maxData)
 	for i, c := range o.commands {
 		if c.kind == cmdUpdateExtent && !hasLongPath(c) {
-			err = inRoot(a.root, o.files[i], func(file *os.File) error { return fillExtent(ctx, c, file, buffer, a.out) })
+			err = inRoot(a.root, o.files[i], func(file *os.File) error { return a.fillExtent(ctx, c, file, o.files[i]) })
 		} else {
 			err = a.pass(ctx, c)
 		}
@@ -128,8 +127,8 @@ func (o *outline) fill(ctx context.Context, a *amender) (err error) {
 	return nil
 }
 
-// fillExtent writes the part of a file that a command stands for.
-func fillExtent(ctx context.Context, c command, file *os.File, buffer []byte, out *holeWriter) error {
+// fillExtent writes the part of a file that a command stands for. The snapshot has the file at lastPath.
+func (a *amender) fillExtent(ctx context.Context, c command, file *os.File, lastPath string) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
@@ -144,18 +143,18 @@ func fillExtent(ctx context.Context, c command, file *os.File, buffer []byte, ou
 			return err
 		}
 		if data > offset {
-			if err := out.zeros(name, offset, data-offset); err != nil {
+			if err := a.out.zeros(name, offset, data-offset); err != nil {
 				return err
 			}
 		}
 		if data >= end {
 			break
 		}
-		piece := buffer[:min(end-data, maxData)]
-		if _, err := file.ReadAt(piece, int64(data)); err != nil {
+		piece := a.buffer[:min(end-data, maxData)]
+		if err := a.files.readAt(file, lastPath, piece, data); err != nil {
 			return err
 		}
-		if err := out.write(writeCommand(name, data, piece)); err != nil {
+		if err := a.out.write(writeCommand(name, data, piece)); err != nil {
 			return err
 		}
 		offset = data + uint64(len(piece))

@@ -43,10 +43,18 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	defer root.Close()
-	out := &amender{root: root, withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)}}
+	snapshot, err := withDir(root.Name(), describe)
+	if err != nil {
+		return fmt.Errorf("send the snapshot %s: %w", name, err)
+	}
+	out := &amender{
+		root: root, files: salvager{v, snapshot}, buffer: make([]byte, maxData),
+		withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)},
+	}
 	if err := v.writeStream(ctx, parent, out); err != nil {
 		return fmt.Errorf("send the snapshot %s: %w", name, v.explainLongPath(ctx, name, parent, err))
 	}
+	v.store.torn.noteSent(snapshot)
 	return nil
 }
 
@@ -69,7 +77,12 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 		return err
 	}
 	if outline == nil {
-		return kernelStream(ctx, path, older.id, true, pass)
+		// The kernel's own reads are quicker, but end at a torn block. That counts as an error for the next attempt.
+		failures, err := v.store.Errors()
+		if err != nil {
+			return err
+		}
+		return kernelStream(ctx, path, older.id, failures == 0, pass)
 	}
 	return outline.fill(ctx, out)
 }

@@ -34,6 +34,9 @@ type Usage struct {
 	Used, Limit uint64
 	// Problem says what the operator should mend, and how. It is empty if all is well.
 	Problem string
+	// TornFile is the path of the last file in which a direct write has left wrong checksums, if there was one since the
+	// store was opened. Store.Errors counts such blocks too.
+	TornFile string
 }
 
 // IsTight reports whether the store is filling up.
@@ -52,7 +55,7 @@ func (s *Store) Usage() Usage {
 	if err != nil {
 		return Usage{Problem: fmt.Sprintf("the store in %s cannot be measured: %v", s.cfg.Dir, err)}
 	}
-	usage := Usage{Used: inner.Size - inner.Free, Limit: inner.Size}
+	usage := Usage{Used: inner.Size - inner.Free, Limit: inner.Size, TornFile: s.torn.newestPath()}
 	disk := s.cfg.Dir
 	if s.image != nil {
 		disk = filepath.Dir(s.cfg.File)

@@ -67,6 +67,10 @@ type Store struct {
 	// flushError says why the file system could not get the option flushoncommit.
 	flushError error
 
+	// tearsWrites is the function of that name, except in tests.
+	tearsWrites func(dir string) bool
+	torn        tornFiles
+
 	watchdog watchdog
 
 	deleted chan struct{} // has a value if the kernel's cleaner has new work
@@ -94,7 +98,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(bool) {}
 	}
-	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1)}
+	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1), tearsWrites: tearsWrites}
+	s.torn = tornFiles{sentUpTo: map[uuid]uint64{}, since: map[fileID]uint64{}}
 	s.watchdog.alarm = make(chan struct{}, 1)
 	if err := s.supervise(ctx, func() error { return s.open(ctx) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())

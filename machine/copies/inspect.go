@@ -240,9 +240,13 @@ func pinPresent(files *btrfs.Volume) (*btrfs.Pin, error) {
 }
 
 // countersProblem says what the operator should do about the errors that btrfs has counted, or returns "".
-func (s *Service) countersProblem() string {
+func (s *Service) countersProblem(tornFile string) string {
 	if s.health.get().Errors.Devices == 0 {
 		return ""
+	}
+	if tornFile != "" {
+		return fmt.Sprintf(`btrfs has counted errors, probably from an app's direct writes: check the file %.300q, `+
+			`and see "Direct writes" in docs/guides/copies.md`, tornFile)
 	}
 	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -k" and check the disk, `+
 		`then run "btrfs device stats --reset %s"`, s.cfg.Store.Dir)

@@ -142,7 +142,7 @@ func (s *Service) measureStore() *copiespb.StoreFacts {
 	usage := o.store.Usage()
 	facts.UsedBytes = usage.Used
 	facts.LimitBytes = usage.Limit
-	problem := cmp.Or(usage.Problem, s.countersProblem())
+	problem := cmp.Or(usage.Problem, s.countersProblem(usage.TornFile))
 	if facts.Problem == "" && problem != "" {
 		facts.Problem = describe(errors.New(problem))
 	}

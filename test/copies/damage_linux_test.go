@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -251,4 +252,23 @@ func TestADamagedCopyDoesNotConfirm(t *testing.T) {
 	})
 	c.awaitWriter("a", "c")
 	c.upload("later")
+}
+
+// Only kernels such as 6.1 of "make test-kernel" tear these writes.
+func TestAMoveMakesTornDirectWritesReadable(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	a := c.machine("a")
+	data := make([]byte, 2<<20)
+	rand.Read(data)
+	btrfstest.Tear(t, a.path("disk"), data)
+	_, err := os.ReadFile(a.path("disk"))
+	if err != nil {
+		c.awaitRepair("a", `"disk"`)
+		if problem := a.service.Facts().GetProblem(); !strings.Contains(problem, "direct writes") {
+			t.Errorf("the machine's problem is %q", problem)
+		}
+	}
+	c.upload("later")
+	btrfstest.WantTorn(t, c.machine(c.state().GetWriter()).path("disk"), data)
 }
