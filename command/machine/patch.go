@@ -34,7 +34,7 @@ func PatchCommand() *cli.Command {
 	f.Bool(&req.Cancel, "cancel", "patch no further machine; after a failure, let the window start rounds again")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Install the updates of the machines' systems without an outage",
+		Synopsis: "Install system updates without an outage",
 		Args:     "[NAME...|-all]",
 		Help:     patchHelp,
 		Examples: `waypoint machine patch -all
