@@ -77,22 +77,32 @@ func (s *Service) planTrial(tx *state.Tx, m *inventory.Machine, result *machinep
 	} else if !planned.Joins {
 		trial.Skip(result, m.Name, linkpb.TrialRequest_STEP_REACH, "a drained machine cannot join a network of the swarm")
 	}
-	// Outside of the mesh, only copies need the port of the machine service.
-	var hosts []string
-	if planned.Copies {
-		hosts = append(hosts, m.Row.GetAddr())
-	}
-	if tx.MachineSettings().GetNetwork() == machinepb.Network_NETWORK_MESH {
-		hosts = append(hosts, m.Row.GetMeshAddr())
-	}
-	planned.Ports, planned.OwnPorts = serverAddrs(tx, m)
-	for _, host := range hosts {
-		planned.Ports = append(planned.Ports, net.JoinHostPort(host, strconv.Itoa(link.Port)))
-	}
-	planned.Optional = len(hosts) == 0
-	service := link.Target{Addr: append(hosts, m.Row.GetAddr())[0], Key: store.GetKey()}
+	service := link.Target{Addr: planPorts(tx, m, &planned), Key: store.GetKey()}
 	planned.Connect = func() (linkpb.LinkServiceClient, error) { return s.cfg.Link(service) }
 	return planned
+}
+
+// planPorts adds the ports at which a machine must answer, and returns the address at which to call its service.
+func planPorts(tx *state.Tx, m *inventory.Machine, planned *trial.Machine) (service string) {
+	port := strconv.Itoa(link.Port)
+	// Behind NAT, a machine and its server may not reach the address that the others use.
+	own := append([]string{m.Row.GetMeshAddr()}, m.Row.GetFacts().GetAddrs()...)
+	forMachines, forVisitors := serverAddrs(tx, m)
+	service = m.Row.GetAddr()
+	if planned.Copies { // Nothing else needs this port outside of the mesh.
+		forMachines = append(forMachines, net.JoinHostPort(service, port))
+	}
+	hasMesh := tx.MachineSettings().GetNetwork() == machinepb.Network_NETWORK_MESH
+	if hasMesh {
+		forMachines = append(forMachines, net.JoinHostPort(m.Row.GetMeshAddr(), port))
+		if !planned.Copies || !slices.Contains(own, service) {
+			service = m.Row.GetMeshAddr()
+		}
+	}
+	planned.Optional = !hasMesh && !planned.Copies
+	planned.Ports = withHosts(forMachines, machineAddrs(tx))
+	planned.OwnPorts = withHosts(slices.Concat(forMachines, forVisitors), own)
+	return service
 }
 
 // serverAddrs returns the addresses of a machine's server that the other machines need, and those that only visitors do.
@@ -108,10 +118,13 @@ func serverAddrs(tx *state.Tx, m *inventory.Machine) (forMachines, forVisitors [
 	} else {
 		forVisitors = append(forVisitors, node.GetUrlAddr())
 	}
-	known := machineAddrs(tx)
-	isElsewhere := func(addr string) bool {
-		host, _, _ := net.SplitHostPort(addr) // A port that is off has no host.
-		return !slices.Contains(known, host)
-	}
-	return slices.DeleteFunc(forMachines, isElsewhere), slices.DeleteFunc(forVisitors, isElsewhere)
+	return forMachines, forVisitors
+}
+
+// withHosts returns the addresses that have one of the hosts. A port that is off has no address.
+func withHosts(addrs, hosts []string) []string {
+	return slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool {
+		host, _, err := net.SplitHostPort(addr)
+		return err != nil || !slices.Contains(hosts, host)
+	})
 }

@@ -105,3 +105,32 @@ func TestTrialLeavesNothingAndSkipsWhatCannotWork(t *testing.T) {
 	l.Machine("d").Run(mendBuilder)
 	wantAll(t, l.Waypoint("machine", "replace", "c", "root@d", "-auto-approve"), "trying a build", "Ready: d.")
 }
+
+func TestTrialOfOneMachineAndOfAWorkerDisturbsNoSite(t *testing.T) {
+	l := startNetwork(t)
+	l.Add(Ready, "a", "b")
+	a := l.Machine("a")
+	a.Run("truncate -s 2G /srv/disk && mkfs.btrfs -q /srv/disk && mkdir /srv/own && mount -o loop /srv/disk /srv/own")
+	l.Waypoint("machine", "init", "root@a", "-servers=1", "-network=none", "-volume-dir=/srv/own", "-domain="+Domain)
+	if left := a.Run("ls -A /srv/own"); left != "" {
+		t.Errorf("the directory for volumes has %s", left)
+	}
+	wantAll(t, l.Waypoint("machine", "add", "root@b"), "trying to copy a write", "Ready: b.")
+	deployNotes(l, "notes", "", "")
+	const trials = 2
+	ended := make(chan error, trials)
+	for range trials {
+		go func() {
+			_, err := Output(l.Laptop("waypoint", "machine", "check", "-trial"))
+			ended <- err
+		}()
+	}
+	for len(ended) < trials {
+		_, err := l.Get(urlOf("notes") + "?check")
+		must.NoError(t, err)
+	}
+	for range trials {
+		must.NoError(t, <-ended)
+	}
+	awaitNoTrialRemains(l)
+}

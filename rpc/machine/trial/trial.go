@@ -31,7 +31,7 @@ type Machine struct {
 	Connect func() (linkpb.LinkServiceClient, error)
 	// Optional is true if the cluster does not need the port of the machine's service, which may therefore be closed.
 	Optional bool
-	// Ports are the IP addresses with TCP ports that all machines must reach. Only the machine itself calls OwnPorts.
+	// Ports are the IP addresses with TCP ports that the other machines call. The machine itself calls OwnPorts.
 	Ports, OwnPorts []string
 	// Copies, Builds and Joins say whether it should keep volumes with copies, use Docker, and join an overlay network.
 	Copies, Builds, Joins bool
@@ -138,7 +138,7 @@ func portsOf(m *member, all []*member) (targets []*target) {
 	for _, other := range all {
 		addrs := other.Ports
 		if other == m {
-			addrs = slices.Concat(addrs, m.OwnPorts)
+			addrs = m.OwnPorts
 		}
 		for _, addr := range addrs {
 			targets = append(targets, &target{Machine: other.Name, Addr: addr})
