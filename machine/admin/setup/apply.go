@@ -38,10 +38,11 @@ func (s *Setup) Apply(ctx context.Context) (*Result, error) {
 	result := &Result{Plan: s.Plan}
 	remember := func(ctx context.Context) error { return s.remember(ctx, result) }
 	move := swarmMove{s}
+	network := networkSteps{s}
 	steps := []func(context.Context) error{
-		s.prepareMachines, s.openFirewalls, s.allowMesh, s.createCluster, s.saveLogin, restoreSteps{s}.tidy, move.begin,
-		s.configureCluster, s.configureURLs, remember, s.changePublicAddrs, s.startServers,
-		s.startServices, move.leaveSwarm, move.makeSwarm,
+		s.prepareMachines, network.openFirewalls, network.allowMesh, s.createCluster, s.saveLogin,
+		restoreSteps{s}.tidy, move.begin, s.configureCluster, s.configureURLs, remember, network.changePublicAddrs,
+		s.startServers, s.startServices, move.leaveSwarm, move.makeSwarm,
 		s.startRunners, s.awaitVoters, move.finish,
 	}
 	if s.Plan.AwaitsUpgrade {

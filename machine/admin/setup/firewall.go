@@ -93,8 +93,12 @@ func firewallCommands(firewall string, rules []rule, mesh bool) (commands [][]st
 	return commands
 }
 
+// networkSteps are the steps of Apply that change the machines' firewalls and public addresses.
+type networkSteps struct{ setup *Setup }
+
 // openFirewalls opens ufw and firewalld for the cluster, and then checks what these had hidden from the look.
-func (s *Setup) openFirewalls(ctx context.Context) error {
+func (n networkSteps) openFirewalls(ctx context.Context) error {
+	s := n.setup
 	machines := filter(s.Plan.Machines, func(m *Machine) bool { return s.Plan.addsTo(s.survey, m) })
 	for _, f := range s.survey.peers {
 		row := s.survey.cluster.machine(f.Name)
@@ -147,7 +151,8 @@ func (p *Plan) allowsMesh(m *Machine) bool {
 }
 
 // allowMesh adds those rules. It opens no port to strangers: that is left to the admin who keeps the other rules.
-func (s *Setup) allowMesh(ctx context.Context) error {
+func (n networkSteps) allowMesh(ctx context.Context) error {
+	s := n.setup
 	return onEach(filter(s.Plan.Machines, s.Plan.allowsMesh), func(m *Machine) error {
 		s.options.Progress(m.Name, "allowing the private network in iptables")
 		return s.run(ctx, m.facts, "allow "+meshInterface+" in iptables", "allow-mesh.sh",

@@ -61,23 +61,25 @@ func (c *publicChange) config(m *Machine) string {
 }
 
 // changePublicAddrs restarts the servers that get another public address, one after the other.
-func (s *Setup) changePublicAddrs(ctx context.Context) error {
+func (n networkSteps) changePublicAddrs(ctx context.Context) error {
+	s := n.setup
 	for _, m := range s.Plan.Machines {
 		change := s.Plan.publicChangeOf(s.survey, m)
 		if change == nil {
 			continue
 		}
-		if err := s.changePublicAddr(ctx, m, change); err != nil {
+		if err := change.apply(ctx, s, m); err != nil {
 			return fmt.Errorf("%s: change the public address: %w", m.Name, err)
 		}
 	}
 	return nil
 }
 
-func (s *Setup) changePublicAddr(ctx context.Context, m *Machine, change *publicChange) error {
+// apply restarts the server, and waits until it announces the new address.
+func (c *publicChange) apply(ctx context.Context, s *Setup, m *Machine) error {
 	addr := m.PublicAddr.String()
 	s.options.Progress(m.Name, "restarting the server with the public address "+addr)
-	if _, err := s.host(m).Run(ctx, "reconfigure-server.sh", serverConfig, change.config(m)); err != nil {
+	if _, err := s.host(m).Run(ctx, "reconfigure-server.sh", serverConfig, c.config(m)); err != nil {
 		return err
 	}
 	if err := s.reinspect(ctx, m); err != nil {
@@ -87,8 +89,8 @@ func (s *Setup) changePublicAddr(ctx context.Context, m *Machine, change *public
 		node := member.GetNode()
 		return node.GetName() == m.Server && member.Responds() && slices.Contains(node.GetPublicAddrs(), addr)
 	}
-	return s.session.await(ctx, func(c *clusterState) string {
-		if slices.ContainsFunc(c.members, isBack) {
+	return s.session.await(ctx, func(state *clusterState) string {
+		if slices.ContainsFunc(state.members, isBack) {
 			return ""
 		}
 		return fmt.Sprintf(`the server does not announce %s: see whether "systemctl cat waypoint-server" overrides `+
