@@ -37,7 +37,7 @@ const (
 	patience = time.Minute
 )
 
-// cluster has one volume on the machines a, b and c. It stands in for the servers, and for an edge.
+// cluster has one volume, and in some tests more, on the machines a, b and c. It stands in for the servers, and for an edge.
 type cluster struct {
 	t        *testing.T
 	ca       *testcert.CA
@@ -49,6 +49,7 @@ type cluster struct {
 
 	mu     sync.Mutex // also guards the fields of the machines that change
 	volume *copiespb.Volume
+	others []*copiespb.Volume
 }
 
 // machine runs a service. It is that service's connection to the servers, and its container engine.
@@ -179,10 +180,15 @@ func (c *cluster) do(change func(handover.World)) {
 	defer c.mu.Unlock()
 	change(c.world())
 	c.volume = handover.Next(c.world(), []*copiespb.Volume{c.volume})[0]
+	for i, v := range c.others {
+		c.others[i] = handover.Next(c.world(), []*copiespb.Volume{v})[0]
+	}
 	for _, m := range c.machines {
 		wish := &machinepb.WatchResponse{Machine: &machinepb.Machine{Name: m.name}, Authorities: [][]byte{c.ca.Cert.Raw}}
-		if c.volume.Holder(m.name) != nil {
-			wish.Volumes = []*copiespb.Volume{proto.CloneOf(c.volume)}
+		for _, v := range c.volumes() {
+			if v.Holder(m.name) != nil {
+				wish.Volumes = append(wish.Volumes, proto.CloneOf(v))
+			}
 		}
 		for _, p := range c.machines {
 			if p != m {
@@ -195,25 +201,52 @@ func (c *cluster) do(change func(handover.World)) {
 	}
 }
 
-func (c *cluster) state() *copiespb.Volume {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return proto.CloneOf(c.volume)
+// volumes and find need the lock.
+func (c *cluster) volumes() []*copiespb.Volume {
+	return append([]*copiespb.Volume{c.volume}, c.others...)
 }
 
-// call is a call of the machine to the servers.
-func (m *machine) call(fn func(handover.World, *copiespb.Volume) error) (answer *copiespb.VolumeResponse, err error) {
+func (c *cluster) find(id string) *copiespb.Volume {
+	all := c.volumes()
+	return all[slices.IndexFunc(all, func(v *copiespb.Volume) bool { return v.GetId() == id })]
+}
+
+func (c *cluster) state() *copiespb.Volume { return c.stateOf(volumeID) }
+
+func (c *cluster) stateOf(id string) *copiespb.Volume {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return proto.CloneOf(c.find(id))
+}
+
+// add makes another volume with the writer a, and waits for its two confirmers. The first volume has the project "".
+func (c *cluster) add(id, project string) {
+	c.t.Helper()
+	v := &copiespb.Volume{Id: id, Project: project, Name: id, Writer: "a", Options: &copiespb.Options{Copies: 3}}
+	var err error
+	c.do(func(w handover.World) {
+		err = w.Create(v, nil)
+		c.others = append(c.others, v)
+	})
+	must.NoError(c.t, err)
+	wait.For(c.t, patience, "the confirmers of "+id, func() bool { return len(c.stateOf(id).GetConfirmers()) == 2 })
+}
+
+// call is a call of the machine to the servers, about the volume with an ID.
+func (m *machine) call(
+	id string, fn func(handover.World, *copiespb.Volume) error,
+) (answer *copiespb.VolumeResponse, err error) {
 	m.cluster.do(func(w handover.World) {
 		if m.isAway {
 			err = errs.New(errs.Unavailable, "no server answers")
 			return
 		}
-		err = fn(w, m.cluster.volume)
+		err = fn(w, m.cluster.find(id))
 		if m.isDeaf {
 			err = errs.New(errs.Unavailable, "no answer has arrived")
 			return
 		}
-		answer = &copiespb.VolumeResponse{Volume: proto.CloneOf(m.cluster.volume)}
+		answer = &copiespb.VolumeResponse{Volume: proto.CloneOf(m.cluster.find(id))}
 	})
 	return answer, err
 }
@@ -221,7 +254,7 @@ func (m *machine) call(fn func(handover.World, *copiespb.Volume) error) (answer 
 func (m *machine) Report(
 	_ context.Context, req *copiespb.ReportRequest, _ ...grpc.CallOption,
 ) (*copiespb.ReportResponse, error) {
-	_, err := m.call(func(w handover.World, v *copiespb.Volume) error {
+	_, err := m.call(req.GetId(), func(w handover.World, v *copiespb.Volume) error {
 		err := w.Report(v, m.name, proto.CloneOf(req.GetHolding()))
 		w.Evict(v, m.name, (*copiespb.Snapshot).GetJobId) // No job ends here.
 		return err
@@ -232,11 +265,15 @@ func (m *machine) Report(
 func (m *machine) SetConfirmers(
 	_ context.Context, req *copiespb.SetConfirmersRequest, _ ...grpc.CallOption,
 ) (*copiespb.VolumeResponse, error) {
-	return m.call(func(_ handover.World, v *copiespb.Volume) error { return handover.SetConfirmers(v, m.name, req) })
+	return m.call(req.GetId(), func(_ handover.World, v *copiespb.Volume) error {
+		return handover.SetConfirmers(v, m.name, req)
+	})
 }
 
-func (m *machine) GetHeld(context.Context, *copiespb.GetRequest, ...grpc.CallOption) (*copiespb.VolumeResponse, error) {
-	return m.call(func(handover.World, *copiespb.Volume) error { return nil })
+func (m *machine) GetHeld(
+	_ context.Context, req *copiespb.GetRequest, _ ...grpc.CallOption,
+) (*copiespb.VolumeResponse, error) {
+	return m.call(req.GetId(), func(handover.World, *copiespb.Volume) error { return nil })
 }
 
 func (m *machine) StopUsers(context.Context, *copiespb.Volume, time.Duration) error {

@@ -1,0 +1,178 @@
+//go:build faults
+
+package copies
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"waypoint/api/linkpb"
+	"waypoint/internal/task"
+	"waypoint/internal/wait"
+	"waypoint/test/must"
+)
+
+// The measurements in this file are a part of "make bench-volume". Each fails if it misses its bar.
+
+var span = flag.Duration("span", 30*time.Second, "how long bytes are counted; waits are measured for a tenth of that")
+
+// table is a file of rows in a volume of the writer a.
+type table struct {
+	cluster *cluster
+	id      string
+	file    *os.File
+}
+
+// startLarge is like start, with stores that are far from full.
+func startLarge(t *testing.T) *cluster {
+	c := newCluster(t)
+	for _, m := range c.machines {
+		m.config.Store.Limit = 8 << 30
+	}
+	c.switchOn()
+	c.awaitWriter("a", "b", "c")
+	return c
+}
+
+// newTable also gives the volume some other files, because deeper trees of metadata cost more in each commit.
+func (c *cluster) newTable(id string, otherFiles int) table {
+	dir := filepath.Join(c.machine("a").config.Links, id)
+	for i := range otherFiles {
+		must.NoError(c.t, os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), noise(5000), 0o600))
+	}
+	file, err := os.Create(filepath.Join(dir, "rows"))
+	must.NoError(c.t, err)
+	c.t.Cleanup(func() { file.Close() })
+	rows := table{c, id, file}
+	must.NoError(c.t, rows.confirm())
+	return rows
+}
+
+// insert appends a row of 100 bytes. It does not sync, so all writes to the disk are those of the rounds.
+func (t table) insert() error {
+	_, err := t.file.Write(noise(100))
+	return err
+}
+
+func (t table) confirm() error {
+	c := t.cluster
+	_, err := c.machine("a").client(c.edge).Confirm(c.t.Context(), &linkpb.Ref{Id: t.id, Generation: 1, BootId: bootID})
+	return err
+}
+
+// written returns the KiB and the flushes that the device of the machine's store has got.
+func (m *machine) written() (kib, flushes float64) {
+	t := m.cluster.t
+	device, err := exec.Command("findmnt", "--noheadings", "--output=SOURCE", m.config.Store.Dir).Output()
+	must.NoError(t, err)
+	stat, err := os.ReadFile("/sys/block/" + filepath.Base(strings.TrimSpace(string(device))) + "/stat")
+	must.NoError(t, err)
+	const sectorsAt, flushesAt = 6, 15
+	fields := strings.Fields(string(stat))
+	var sectors float64
+	_, err = fmt.Sscan(fields[sectorsAt]+" "+fields[flushesAt], &sectors, &flushes)
+	must.NoError(t, err)
+	return sectors / 2, flushes
+}
+
+// costOf repeats the writing of a row, and returns the KiB that all machines write for each.
+func (c *cluster) costOf(what string, write func() error) (total float64) {
+	var kibBefore, flushesBefore [3]float64
+	for i, m := range c.machines {
+		kibBefore[i], flushesBefore[i] = m.written()
+	}
+	var rows float64
+	for began := time.Now(); time.Since(began) < *span; rows++ {
+		must.NoError(c.t, write())
+	}
+	var parts []string
+	for i, m := range c.machines {
+		kib, flushes := m.written()
+		kib, flushes = (kib-kibBefore[i])/rows, (flushes-flushesBefore[i])/rows
+		total += kib
+		parts = append(parts, fmt.Sprintf("%s %.0f KiB and %.1f flushes", m.name, kib, flushes))
+	}
+	c.t.Logf("%s: %.0f KiB for each of %.0f rows (%s)", what, total, rows, strings.Join(parts, ", "))
+	return total
+}
+
+func TestCostOfARow(t *testing.T) {
+	t.Run("in a small volume", func(t *testing.T) { testCostOfARow(t, 3) })
+	t.Run("among 1000 files", func(t *testing.T) { testCostOfARow(t, 1000) })
+}
+
+func testCostOfARow(t *testing.T, otherFiles int) {
+	c := startLarge(t)
+	rows := c.newTable(volumeID, otherFiles)
+	c.post("last")
+	for _, m := range c.machines {
+		wait.For(t, patience, "the files on "+m.name, func() bool { return m.has("last", "last") })
+	}
+	unconfirmed := func() error { return errors.Join(rows.insert(), task.Sleep(t.Context(), time.Second)) }
+	if c.costOf("one a second that nobody waits for", unconfirmed) > 500 {
+		t.Error("the bar is 500 KiB")
+	}
+	if c.costOf("confirmed back to back", func() error { return errors.Join(rows.insert(), rows.confirm()) }) > 600 {
+		t.Error("the bar is 600 KiB")
+	}
+}
+
+// medianWait lets one client for each table write rows back to back, and returns how long a confirmation takes.
+func medianWait(t *testing.T, tables []table) time.Duration {
+	waits := make([][]time.Duration, len(tables))
+	var clients sync.WaitGroup
+	for i, rows := range tables {
+		clients.Go(func() {
+			for began := time.Now(); time.Since(began) < *span/10; {
+				sent := time.Now()
+				if err := errors.Join(rows.insert(), rows.confirm()); err != nil {
+					t.Error(err)
+				}
+				waits[i] = append(waits[i], time.Since(sent))
+			}
+		})
+	}
+	clients.Wait()
+	return median(slices.Concat(waits...))
+}
+
+func median(all []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(all))[len(all)/2].Round(100 * time.Microsecond)
+}
+
+func TestCostOfManyVolumes(t *testing.T) {
+	c := startLarge(t)
+	var tables []table
+	for i := range 30 {
+		id := fmt.Sprint("VOLUME", i)
+		c.add(id, fmt.Sprint("project-", i))
+		tables = append(tables, c.newTable(id, 30))
+	}
+	counts := []int{1, 10, 30}
+	waits := map[int][]time.Duration{}
+	for range 3 {
+		for _, count := range counts {
+			_, before := c.machine("a").written()
+			began := cpuTime(t)
+			waits[count] = append(waits[count], medianWait(t, tables[:count]))
+			_, after := c.machine("a").written()
+			t.Logf("%d busy volumes: %.0f flushes on the writer, %v of CPU time", count, after-before, cpuTime(t)-began)
+		}
+	}
+	for _, count := range counts {
+		t.Logf("with %d busy volumes a write waits %v (the turns: %v)", count, median(waits[count]), waits[count])
+	}
+	if median(waits[30]) > 4*median(waits[1]) {
+		t.Error("the bar for 30 volumes is 4 times the wait with one")
+	}
+}
