@@ -218,7 +218,7 @@ func (w *writer) refresh(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if _, _, release, err := w.look(); err == nil {
+		if _, release, err := roundOfNow(w); err == nil {
 			release()
 		}
 		w.warn(ctx, "failed to delete old rounds", w.history.prune())

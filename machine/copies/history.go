@@ -31,6 +31,7 @@ type history struct {
 	inUse     map[round]int
 	failure   error // why the last round could not be taken
 	failingAt time.Time
+	takenAt   time.Time // when the newest round was begun
 }
 
 func newHistory(files *btrfs.Volume, generation uint64, stored rounds, volume func() *copiespb.Volume) *history {
@@ -45,8 +46,8 @@ func newHistory(files *btrfs.Volume, generation uint64, stored rounds, volume fu
 	}
 }
 
-// take returns a round with all that was written before a ticket, and before the last moments. Callers that come at
-// about the same time share a round. The round is kept until release is called.
+// take returns a round with all that was written before a ticket, or more than roundInterval ago. Callers that come
+// at about the same time share a round. The round is kept until release is called.
 func (h *history) take(t ticket) (r round, release func(), err error) {
 	h.taking.Lock()
 	defer h.taking.Unlock()
@@ -54,7 +55,8 @@ func (h *history) take(t ticket) (r round, release func(), err error) {
 		return round{}, nil, errWriterEnded
 	}
 	r = h.all().newestIn(h.generation)
-	if now := time.Now(); h.looked < t || now.Sub(h.lookedAt) > pollInterval/2 {
+	now := time.Now()
+	if h.looked < t || (h.untilNextRound() <= 0 && now.Sub(h.lookedAt) > pollInterval/2) {
 		r, err = takeRound(h.files, h.generation, h.all())
 		if err == nil {
 			h.looked = t
@@ -70,8 +72,18 @@ func (h *history) take(t ticket) (r round, release func(), err error) {
 	if err != nil {
 		return round{}, nil, err
 	}
-	h.stored = h.stored.with(r)
+	if !h.stored.has(r) {
+		h.stored = h.stored.with(r)
+		h.takenAt = now
+	}
 	return r, h.use(r), nil
+}
+
+// untilNextRound returns for how long only a new ticket leads to another round.
+func (h *history) untilNextRound() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Until(h.takenAt.Add(roundInterval))
 }
 
 // close waits for a round that a checkpoint is taking, and refuses further ones. Otherwise a round could follow the one

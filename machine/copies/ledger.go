@@ -54,6 +54,9 @@ type copyState struct {
 	problem   string    // why the last attempt has failed
 	// lacksSnapshots keeps a copy from becoming a confirmer, and so a writer, with which the snapshots would be lost.
 	lacksSnapshots bool
+
+	backlog      int64         // the bytes that the preferred copy has got since this copy's last round
+	lastTransfer time.Duration // how long that round took to send and to store
 }
 
 func newLedger(confirmers []string, version uint64) ledger {

@@ -17,7 +17,11 @@ func (w *writer) watch(ctx context.Context) error {
 		if err == nil {
 			release()
 		}
-		if err := task.Sleep(ctx, btrfs.UntilNextLook()); err != nil {
+		pause := w.history.untilNextRound()
+		if pause <= 0 {
+			pause = btrfs.UntilNextLook()
+		}
+		if err := task.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}

@@ -87,6 +87,7 @@ type sender struct {
 	writer          *writer
 	copy            remote
 	answeredAt      time.Time // when the copy last said what it has; zero after a failure
+	sentAt          time.Time // when the copy last got a round
 	refusals        refusals
 	rebuildAt       time.Time // the earliest time for the next rebuild
 	rebuildRefusals refusals
@@ -118,10 +119,11 @@ func (s *sender) run(ctx context.Context) {
 		}
 		pause.Reset()
 		s.writer.warn(ctx, "failed to delete old rounds", s.writer.history.prune())
-		s.writer.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool {
+		s.writer.ledger.awaitFor(ctx, retryPause-time.Since(began), func(l *ledger) bool {
 			return l.isDue(machine) || l.copies[machine].lacksSnapshots
 		})
 		s.awaitWork(ctx, known)
+		s.skipRounds(ctx)
 	}
 }
 
@@ -227,10 +229,15 @@ func (s *sender) ask(ctx context.Context) error {
 func (s *sender) send(ctx context.Context, r round) error {
 	t, release := s.writer.history.plan(s.copy.machine, r)
 	defer release()
+	began := time.Now()
+	var sent int64
+	t.onPiece = func(bytes int) { sent += int64(bytes) }
 	has, err := s.copy.send(ctx, s.writer.files, s.refusals.adapt(t))
 	s.refusals.note(err)
 	if err == nil {
 		s.learn(has)
+		s.sentAt = time.Now()
+		s.writer.note(func(l *ledger) { noteTransfer(l, s.copy.machine, sent, time.Since(began)) })
 	}
 	return err
 }

@@ -23,6 +23,7 @@ type transfer struct {
 	keep   rounds // the copy deletes all other old rounds
 
 	withoutClones bool
+	onPiece       func(bytes int) // is called for each piece that has left, unless it is nil
 }
 
 // maxRefusals is how often a copy may fail to apply differences before it gets all files again.
@@ -90,8 +91,9 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 		return nil, errs.FromStatus(err)
 	}
 	pieces := &pieceWriter{
-		stream: stream,
-		header: &linkpb.Header{Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto()},
+		stream:  stream,
+		onPiece: t.onPiece,
+		header:  &linkpb.Header{Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto()},
 	}
 	buffer := bufio.NewWriterSize(pieces, pieceSize)
 	send := files.Send
@@ -120,6 +122,7 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 type pieceWriter struct {
 	stream    linkpb.LinkService_ReceiveClient
 	header    *linkpb.Header
+	onPiece   func(bytes int)
 	isRefused bool // the stream has ended, and its answer says why
 }
 
@@ -132,6 +135,9 @@ func (w *pieceWriter) Write(data []byte) (int, error) {
 			return sent, err
 		}
 		w.header = nil
+		if w.onPiece != nil {
+			w.onPiece(len(piece))
+		}
 	}
 	return len(data), nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// pollInterval is the time between two rounds that no answer waits for.
+	// pollInterval is the time between two looks at something that changes without an event.
 	pollInterval = time.Second
 	// hedgeDelay is how long a write waits for the preferred copy before the other copies get its round too.
 	hedgeDelay = 300 * time.Millisecond

@@ -43,13 +43,13 @@ func (c *cluster) mapFile(name string, size int) []byte {
 }
 
 // writeWhenIdle lets the writer come to rest, and changes a mapped file without a system call. It returns how long the
-// change takes to reach both copies.
+// change takes to reach a copy.
 func (c *cluster) writeWhenIdle(name string, memory []byte, text string) time.Duration {
 	must.NoError(c.t, task.Sleep(c.t.Context(), 3500*time.Millisecond))
 	began := time.Now()
 	copy(memory, text)
-	wait.For(c.t, 30*time.Second, "the write to reach both copies", func() bool {
-		return c.machine("b").has(name, text) && c.machine("c").has(name, text)
+	wait.For(c.t, 30*time.Second, "the write to reach a copy", func() bool {
+		return c.machine("b").has(name, text) || c.machine("c").has(name, text)
 	})
 	return time.Since(began)
 }
