@@ -127,7 +127,10 @@ func describePatch(cluster *machinepb.ListResponse) string {
 		return name + ": running the trial"
 	}
 	drain := prepare.StatusOfMachine(cluster.GetMachines(), name).GetMachine().GetDrain()
-	return name + ": " + cmp.Or(prepare.DescribeDrainProgress(drain), output.Enum(round.GetStage(), "STAGE_"))
+	if drain == nil {
+		return name + ": in service"
+	}
+	return name + ": " + cmp.Or(prepare.DescribeDrainProgress(drain), output.Enum(drain.GetPhase(), "PHASE_"))
 }
 
 // showPatch prints how a round has ended, and returns its error. The cancellation of an own round is an error too.

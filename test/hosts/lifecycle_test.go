@@ -93,7 +93,6 @@ func TestMachinesAreReplacedAndRemoved(t *testing.T) {
 	l.wantFiles("backed-up", "newest")
 	l.wantWhole("a", "c", "d")
 	l.Machine("b").Run(`! systemctl is-active waypoint-server waypoint-runner waypoint-machine &&
-		! test -e /etc/apt/preferences.d/00-waypoint &&
 		! systemctl is-enabled waypoint-server && ! ip link show waypoint0 && ls /var/lib/docker/volumes/*uploads*/_data/newest`)
 	l.PowerOff("b")
 

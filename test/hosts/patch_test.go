@@ -77,6 +77,37 @@ func TestAWindowPatchesUnnoticedAndStopsAtABrokenDocker(t *testing.T) {
 	}
 }
 
+func TestPatchingOutlivesAPowerCutAndSpreadsTheVolumes(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	sites := []*site{deployNotes(l, "one", "", ""), deployNotes(l, "two", "", ""), deployNotes(l, "three", "", "")}
+	awaitVolumes(l, "", isWhole)
+	for _, m := range l.Machines {
+		m.Run(updateFunctions + "small tool 1; dpkg --install tool.deb; hanging tool 2; publish")
+	}
+	visitAll(l, sites...)() // These visitors ignore DNS, so each drain would wait for them.
+
+	c := l.Machine("c")
+	c.Run("touch /srv/hang")
+	harness.Prints(t, l.Laptop("timeout", "--foreground", "--signal=INT", "5", "waypoint", "machine", "patch", "c"), 124, "The cluster goes on")
+	l.Until(recovery, func() error { return c.Command("test -e /run/hangs").Run() })
+	l.PowerOff("c")
+	l.PowerOn("c")
+	harness.Prints(t, l.Laptop("waypoint", "machine", "patch"), 1, "has gone off while it was installing")
+	l.Until(recovery, func() error { return l.wantOutput(`drained for .*\(manual\)`, "machine", "list") })
+
+	harness.Prints(t, l.Laptop("waypoint", "machine", "patch", "-all"), 0, "Unfinished  none")
+	wantSpreadWriters(l)
+	visitAll(l, sites...)()
+	if audit := c.Run("dpkg --audit"); audit != "" || !hasVersion(c, "tool", "2") {
+		t.Errorf("the installation is not finished: %s", audit)
+	}
+	harness.Prints(t, l.Laptop("waypoint", "machine", "patch", "-all"), 0, "Patched     none")
+
+	l.Waypoint("machine", "remove", "-force", "c", approve)
+	c.Run("! test -e /etc/apt/preferences.d/00-waypoint")
+}
+
 func hasVersion(m *Machine, name, suffix string) bool {
 	return strings.HasSuffix(m.Run("dpkg-query --show "+name), suffix)
 }

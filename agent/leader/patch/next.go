@@ -100,6 +100,9 @@ func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) str
 	if s.round.GetForce() || s.tx.Machine(name).GetDrain() != nil {
 		return ""
 	}
+	if len(s.tx.Updates()) > 0 { // The weekly updates of apps may have the same window.
+		return "an atomic update has not ended"
+	}
 	result := cluster.GetCheck()
 	isWeekly := s.round.GetWindowEnd() != nil
 	for _, status := range cluster.GetMachines() {
@@ -129,9 +132,12 @@ func (s *step) spreadWriters() {
 	isMoving := func(v *copiespb.Volume) bool { return v.GetPhase() != copiespb.Volume_PHASE_ACTIVE && !v.GetRemoved() }
 	moves := s.tx.SpreadWriters()
 	switch {
-	case len(moves) == 0, len(s.round.GetPatched()) < 2, s.round.GetCanceled(), s.lasts(spreadLimit):
+	case len(s.round.GetPatched()) < 2, s.round.GetCanceled(), s.lasts(spreadLimit):
 		s.end("")
-	case !slices.ContainsFunc(s.tx.AllCopies(), isMoving):
+	case slices.ContainsFunc(s.tx.AllCopies(), isMoving):
+	case len(moves) == 0:
+		s.end("")
+	default:
 		v := moves[0].Group[0]
 		move := &copiespb.MoveRequest{
 			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: v.GetName(), To: moves[0].To, Spreads: true,

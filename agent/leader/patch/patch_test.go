@@ -14,6 +14,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/updatepb"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
 )
@@ -146,9 +147,10 @@ func TestAWindowLeavesOutMachinesThatCannotPatch(t *testing.T) {
 
 func TestAWindowWaitsUntilItClosesAndSaysWhy(t *testing.T) {
 	for reason, cause := range map[string]func(*cluster){
-		"data is lost": func(c *cluster) { c.listed.Check.Survives, c.listed.Check.Summary = false, "data is lost" },
-		"c is down":    func(c *cluster) { c.listed.Machines[2].Up = false },
-		"no mirror":    func(c *cluster) { c.report("b", func(f *machinepb.Facts) { f.Packages.CheckError = "no mirror" }) },
+		"data is lost":  func(c *cluster) { c.listed.Check.Survives, c.listed.Check.Summary = false, "data is lost" },
+		"c is down":     func(c *cluster) { c.listed.Machines[2].Up = false },
+		"no mirror":     func(c *cluster) { c.report("b", func(f *machinepb.Facts) { f.Packages.CheckError = "no mirror" }) },
+		"atomic update": func(c *cluster) { rpctest.Put(c.Fixture, &updatepb.Update{Project: "shop", Workspace: "default"}) },
 		"web stops": func(c *cluster) {
 			c.listed.Check.Machines[1].Findings = []*machinepb.Finding{{BlocksDrain: true, Text: "web stops"}}
 		},

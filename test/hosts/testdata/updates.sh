@@ -35,6 +35,18 @@ publish() {
 	echo 'deb [trusted=yes] copy:/srv/security ./' >/etc/apt/sources.list.d/security.list
 }
 
+# hanging NAME VERSION builds a package whose first installation on a machine with /srv/hang never ends.
+hanging() {
+	install -D /dev/stdin "/srv/trees/$1/DEBIAN/postinst" <<-'EOS'
+		#!/bin/sh
+		rm /srv/hang || exit 0
+		sync --file-system /srv
+		touch /run/hangs
+		sleep infinity
+	EOS
+	small "$@"
+}
+
 # hold_lock starts an installation that keeps the lock of dpkg until Waypoint has run into it, and is then killed.
 hold_lock() {
 	install -D /dev/stdin /srv/trees/slow/DEBIAN/postinst <<-'EOS'
