@@ -99,13 +99,13 @@ func (a *Agent) newestRow(instance *deploymentpb.Instance) *deploymentpb.Instanc
 }
 
 // confirmWrites implements edge.Config.Confirm.
-func (a *Agent) confirmWrites(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) error {
+func (a *Agent) confirmWrites(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) (uint64, error) {
 	client, err := a.links.Client(link.Target{Addr: writer.GetAddr(), Key: writer.GetFacts().GetStore().GetKey()})
 	if err != nil {
-		return err
+		return 0, err
 	}
-	_, err = client.Confirm(ctx, volume)
-	return err
+	answer, err := client.Confirm(ctx, volume)
+	return answer.GetPendingTicket(), err
 }
 
 // serveURLs answers requests until the edge is shut down. It returns, and ends running requests, when ctx ends.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ const (
 	// confirmTimeout is how long an answer waits for a volume. If the volume moves as planned, the answer waits for
 	// Config.Wait, as new requests do.
 	confirmTimeout = 10 * time.Second
+	// confirmPatience is how long a writer that is still copying a large round can renew confirmTimeout.
+	confirmPatience = time.Minute
 	// confirmPause is the time until a writer that has failed to confirm is asked again.
 	confirmPause = 100 * time.Millisecond
 )
@@ -24,6 +27,7 @@ const (
 var (
 	errWritesLost = errors.New("the volume may lack what was written before its last handover")
 	errRebooted   = errors.New("the writer has rebooted, which drops what it had not synced")
+	errCopying    = errors.New("a large round is still being copied")
 	errNoWriter   = errors.New("the volume has no writer")
 	errDeposed    = errors.New("the instance that has answered is on a deposed machine")
 )
@@ -163,6 +167,7 @@ func (c claim) await(ctx context.Context, cfg *Config, arrived time.Time) error 
 	began := time.Now()
 	timeout := confirmTimeout
 	failure := errNoWriter
+	tickets := map[uint64]uint64{} // the pending ticket, by generation
 	for ctx.Err() == nil {
 		changed := state.NewWatchSet()
 		tx := cfg.Store.Read().Watch(changed)
@@ -187,9 +192,18 @@ func (c claim) await(ctx context.Context, cfg *Config, arrived time.Time) error 
 		}
 		pause := state.NoTimeout
 		if next == askWriter && writer != nil {
-			failure = askUntil(ctx, cfg, writer, v, deadline)
-			if failure == nil {
+			ref := &linkpb.Ref{
+				Id: c.id, Generation: v.GetGeneration(), BootId: writer.GetFacts().GetBootId(),
+				Patient: time.Since(began) < confirmPatience, Ticket: tickets[v.GetGeneration()],
+			}
+			pending, err := askUntil(ctx, cfg, writer, ref, deadline)
+			if err == nil && pending == 0 {
 				return nil
+			}
+			failure = cmp.Or(err, errCopying)
+			if err == nil && ref.GetPatient() {
+				tickets[v.GetGeneration()] = pending
+				timeout = max(timeout, min(time.Since(began), confirmPatience)+confirmTimeout)
 			}
 			// The writer may have heard of a handover before this node, or the other way around.
 			pause = confirmPause
@@ -201,7 +215,9 @@ func (c claim) await(ctx context.Context, cfg *Config, arrived time.Time) error 
 
 // askUntil asks the writer of a volume once. It stops when the volume gets another generation or is removed, because
 // a writer that is dead would never answer.
-func askUntil(ctx context.Context, cfg *Config, writer *machinepb.Machine, v *copiespb.Volume, end time.Time) error {
+func askUntil(
+	ctx context.Context, cfg *Config, writer *machinepb.Machine, ref *linkpb.Ref, end time.Time,
+) (pending uint64, err error) {
 	ctx, cancel := context.WithDeadline(ctx, end)
 	var watching task.WaitGroup
 	defer watching.Wait()
@@ -210,16 +226,16 @@ func askUntil(ctx context.Context, cfg *Config, writer *machinepb.Machine, v *co
 		defer cancel()
 		for {
 			changed := state.NewWatchSet()
-			current := cfg.Store.Read().Watch(changed).Copies(v.GetId())
-			outdated := current.GetGeneration() != v.GetGeneration() || current.GetRemoved()
+			current := cfg.Store.Read().Watch(changed).Copies(ref.GetId())
+			outdated := current.GetGeneration() != ref.GetGeneration() || current.GetRemoved()
 			if outdated || changed.Wait(ctx) != nil {
 				return
 			}
 		}
 	})
-	ref := &linkpb.Ref{Id: v.GetId(), Generation: v.GetGeneration(), BootId: writer.GetFacts().GetBootId()}
-	if err := cfg.Confirm(ctx, writer, ref); err != nil {
-		return fmt.Errorf("ask %s: %w", v.GetWriter(), err)
+	pending, err = cfg.Confirm(ctx, writer, ref)
+	if err != nil {
+		return 0, fmt.Errorf("ask %s: %w", writer.GetName(), err)
 	}
-	return nil
+	return pending, nil
 }

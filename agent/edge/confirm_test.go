@@ -335,7 +335,7 @@ func TestHeldBodiesArriveUnchanged(t *testing.T) {
 // withVolume returns a cluster with sockets whose app has a volume. The writer confirms whatever it is asked.
 func withVolume(t *testing.T, handler http.HandlerFunc) *cluster {
 	c := newCluster(t, func(cfg *Config) {
-		cfg.Confirm = func(context.Context, *machinepb.Machine, *linkpb.Ref) error { return nil }
+		cfg.Confirm = func(context.Context, *machinepb.Machine, *linkpb.Ref) (uint64, error) { return 0, nil }
 	})
 	c.Machine("a", "192.0.2.1")
 	c.deploy("d1", nil)

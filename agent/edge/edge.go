@@ -52,10 +52,10 @@ type Config struct {
 	CaughtUp <-chan struct{}
 	// Connect connects to a port of an instance. Port 0 is the app's main port.
 	Connect func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error)
-	// Confirm returns nil when all that was written to a volume with copies before the call is safe from a takeover.
-	// It fails if the machine does not write to the volume in that generation and boot, and
-	// otherwise waits until ctx ends.
-	Confirm func(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) error
+	// Confirm returns 0 when all that was written to a volume with copies before the call is safe from a takeover.
+	// It fails if the machine does not write to the volume in that generation and boot. Otherwise it waits until ctx
+	// ends, or returns the pending ticket of a linkpb.ConfirmResponse.
+	Confirm func(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) (pending uint64, err error)
 	// Open opens the sealed key of a certificate.
 	Open func(envelope, aad []byte) ([]byte, error)
 	// AccessKey returns the key that signs tickets and cookies for private URLs.

@@ -87,15 +87,26 @@ type question struct {
 // writers stands in for the machines that write to volumes. Tests answer its questions.
 type writers chan question
 
-func (w writers) confirm(ctx context.Context, writer *machinepb.Machine, v *linkpb.Ref) error {
+// stillCopying is an answer that stands for a pending ticket.
+type stillCopying uint64
+
+func (stillCopying) Error() string { return "still copying" }
+
+func (w writers) confirm(ctx context.Context, writer *machinepb.Machine, v *linkpb.Ref) (uint64, error) {
 	text := fmt.Sprintf("%s %d on %s %s", v.GetId(), v.GetGeneration(), writer.GetName(), v.GetBootId())
+	if v.GetTicket() != 0 {
+		text = fmt.Sprintf("%s, ticket %d, patient %t", strings.TrimSpace(text), v.GetTicket(), v.GetPatient())
+	}
 	q := question{strings.TrimSpace(text), make(chan error, 1)}
 	w <- q
 	select {
 	case err := <-q.answer:
-		return err
+		if ticket, isPending := err.(stillCopying); isPending {
+			return uint64(ticket), nil
+		}
+		return 0, err
 	case <-ctx.Done():
-		return ctx.Err()
+		return 0, ctx.Err()
 	}
 }
 

@@ -174,7 +174,12 @@ type Ref struct {
 	Keep []*copiespb.Round `protobuf:"bytes,40,rep,name=keep,proto3" json:"keep,omitempty"`
 	// settled is only for Rounds. The writer's files have long been equal to this round, so no app was in the middle of
 	// saving a file when it was taken.
-	Settled       *copiespb.Round `protobuf:"bytes,41,opt,name=settled,proto3" json:"settled,omitempty"`
+	Settled *copiespb.Round `protobuf:"bytes,41,opt,name=settled,proto3" json:"settled,omitempty"`
+	// patient is only for Confirm. The caller can wait for a large round, and understands pending_ticket. Release 0.3
+	// neither sets nor reads it.
+	Patient bool `protobuf:"varint,42,opt,name=patient,proto3" json:"patient,omitempty"`
+	// ticket is only for Confirm. It is the pending_ticket of an earlier call for the same write, in this generation.
+	Ticket        uint64 `protobuf:"varint,43,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +254,20 @@ func (x *Ref) GetSettled() *copiespb.Round {
 		return x.Settled
 	}
 	return nil
+}
+
+func (x *Ref) GetPatient() bool {
+	if x != nil {
+		return x.Patient
+	}
+	return false
+}
+
+func (x *Ref) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
 }
 
 // Piece is a part of a round. Only the first piece has a header.
@@ -420,7 +439,10 @@ func (x *RoundsResponse) GetRounds() []*copiespb.Round {
 }
 
 type ConfirmResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// pending_ticket is set if the write is not confirmed yet, because a large round is still being copied. Only a
+	// patient caller gets it, and then asks again.
+	PendingTicket uint64 `protobuf:"varint,1,opt,name=pending_ticket,json=pendingTicket,proto3" json:"pending_ticket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +475,13 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ConfirmResponse) GetPendingTicket() uint64 {
+	if x != nil {
+		return x.PendingTicket
+	}
+	return 0
 }
 
 // CompareRequest is a part of a comparison. The first one has only volume and round. Each other one describes a file
@@ -955,7 +984,7 @@ var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"\xc6\x01\n" +
+	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"\xf8\x01\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -964,7 +993,9 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x18\n" +
 	"\arebuild\x18\x04 \x01(\bR\arebuild\x12*\n" +
 	"\x04keep\x18( \x03(\v2\x16.waypoint.copies.RoundR\x04keep\x120\n" +
-	"\asettled\x18) \x01(\v2\x16.waypoint.copies.RoundR\asettled\"H\n" +
+	"\asettled\x18) \x01(\v2\x16.waypoint.copies.RoundR\asettled\x12\x18\n" +
+	"\apatient\x18* \x01(\bR\apatient\x12\x16\n" +
+	"\x06ticket\x18+ \x01(\x04R\x06ticket\"H\n" +
 	"\x05Piece\x12+\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.machinelink.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\xbc\x01\n" +
@@ -974,8 +1005,9 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x06parent\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x06parent\x12*\n" +
 	"\x04keep\x18\x04 \x03(\v2\x16.waypoint.copies.RoundR\x04keep\"@\n" +
 	"\x0eRoundsResponse\x12.\n" +
-	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\"\x11\n" +
-	"\x0fConfirmResponse\"\x94\x01\n" +
+	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\"8\n" +
+	"\x0fConfirmResponse\x12%\n" +
+	"\x0epending_ticket\x18\x01 \x01(\x04R\rpendingTicket\"\x94\x01\n" +
 	"\x0eCompareRequest\x12(\n" +
 	"\x06volume\x18\x01 \x01(\v2\x10.machinelink.RefR\x06volume\x12,\n" +
 	"\x05round\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12\x12\n" +

@@ -34,10 +34,11 @@ type ledger struct {
 	// isCertain is false until version has changed once, because an earlier process may have proposed unknown sets.
 	isCertain bool
 
-	issued   ticket // the newest ticket
-	demanded ticket // the newest ticket of a write
-	urgent   ticket // all copies cover this ticket at once; only the preferred copy does that for the others
-	alone    ticket // covered by the writer's own disk, while the cluster said that it was the writer
+	issued    ticket // the newest ticket
+	demanded  ticket // the newest ticket of a write
+	impatient ticket // the newest ticket of a write that cannot wait for a busy confirmer
+	urgent    ticket // all copies cover this ticket at once; only the preferred copy does that for the others
+	alone     ticket // covered by the writer's own disk, while the cluster said that it was the writer
 
 	preferred    string    // the confirmer that has covered the newest ticket
 	stalledSince time.Time // since when writes wait and none is confirmed; zero if none waits
@@ -57,6 +58,9 @@ type copyState struct {
 
 	backlog      int64         // the bytes that the preferred copy has got since this copy's last round
 	lastTransfer time.Duration // how long that round took to send and to store
+
+	awaitsRound bool      // the writer is taking the round that the copy gets next
+	busyAt      time.Time // when the copy last had a reason to be late
 }
 
 func newLedger(confirmers []string, version uint64) ledger {
@@ -180,8 +184,7 @@ func (l *ledger) wanted(now time.Time) (set []string, isChange bool) {
 		hasHope = hasHope || late < hopelessLimit
 	}
 	// To go on alone ends automatic takeovers, so the writer does it only when it must.
-	isStalled := !l.stalledSince.IsZero() && now.Sub(l.stalledSince) >= lateLimit
-	if len(set) == 0 && hasHope && !isStalled && (len(l.confirmers) > 0 || !l.isCertain) {
+	if len(set) == 0 && hasHope && !isStalled(l, now) && (len(l.confirmers) > 0 || !l.isCertain) {
 		return l.confirmers, false
 	}
 	return set, !l.isCertain || len(l.proposed) > 0 || !slices.Equal(set, l.confirmers)

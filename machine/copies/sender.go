@@ -157,7 +157,9 @@ func (s *sender) update(ctx context.Context) error {
 			return err
 		}
 	}
+	s.writer.note(func(l *ledger) { l.copies[machine].awaitsRound = true })
 	t, r, release, err := s.writer.look()
+	s.writer.note(func(l *ledger) { l.copies[machine].awaitsRound = false })
 	if err != nil {
 		return err
 	}
@@ -230,14 +232,15 @@ func (s *sender) send(ctx context.Context, r round) error {
 	t, release := s.writer.history.plan(s.copy.machine, r)
 	defer release()
 	began := time.Now()
-	var sent int64
-	t.onPiece = func(bytes int) { sent += int64(bytes) }
+	sent := &meter{traffic: &s.writer.service.traffic, machine: s.copy.machine}
+	defer sent.close()
+	t.onPiece = sent.count
 	has, err := s.copy.send(ctx, s.writer.files, s.refusals.adapt(t))
 	s.refusals.note(err)
 	if err == nil {
 		s.learn(has)
 		s.sentAt = time.Now()
-		s.writer.note(func(l *ledger) { noteTransfer(l, s.copy.machine, sent, time.Since(began)) })
+		s.writer.note(func(l *ledger) { noteTransfer(l, s.copy.machine, sent.bytes, time.Since(began)) })
 	}
 	return err
 }

@@ -37,12 +37,13 @@ func (s server) Confirm(ctx context.Context, ref *linkpb.Ref) (*linkpb.ConfirmRe
 		return nil, errs.New(errs.Conflict, "the machine has restarted, and may have lost the write")
 	}
 	for {
+		var pending ticket
 		w, err := s.writer(ctx, ref)
 		if err == nil {
-			err = w.confirm(ctx)
+			pending, err = confirmTicket(ctx, w, ticket(ref.GetTicket()), ref.GetPatient())
 		}
 		if !errors.Is(err, errWriterEnded) {
-			return &linkpb.ConfirmResponse{}, errs.ToStatus(err)
+			return &linkpb.ConfirmResponse{PendingTicket: uint64(pending)}, errs.ToStatus(err)
 		}
 	}
 }

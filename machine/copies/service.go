@@ -73,6 +73,7 @@ type Service struct {
 	paths   paths
 	cluster shared[cluster]
 	pool    *link.Pool
+	traffic traffic
 
 	health    *healthFile
 	comparing chan struct{} // has a value while a volume is compared with a copy

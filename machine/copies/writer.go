@@ -151,24 +151,45 @@ func (w *writer) note(change func(*ledger)) {
 
 // confirm returns when no takeover can lose what was written before the call.
 func (w *writer) confirm(ctx context.Context) error {
-	var t ticket
-	w.note(func(l *ledger) { t = l.demand(time.Now()) })
+	_, err := confirmTicket(ctx, w, 0, false)
+	return err
+}
+
+// confirmTicket is like confirm. A patient caller may get a pending ticket instead of a confirmation, and passes that
+// as t to go on waiting. A ticket from before a restart is safe too: all tickets of this writer came after its write.
+func confirmTicket(ctx context.Context, w *writer, t ticket, isPatient bool) (pending ticket, err error) {
+	w.note(func(l *ledger) {
+		if t == 0 || t > l.demanded {
+			t = l.demand(time.Now())
+		}
+		if !isPatient {
+			l.impatient = max(l.impatient, t)
+		}
+	})
 	hedge := time.NewTimer(hedgeDelay)
 	defer hedge.Stop()
+	progress := time.NewTicker(pendingInterval)
+	defer progress.Stop()
 	for {
 		var confirmed ticket
 		changed := w.confirmed.read(func(newest *ticket) { confirmed = *newest })
 		if confirmed >= t {
-			return nil
+			return 0, nil
 		}
 		select {
 		case <-changed:
 		case <-hedge.C:
 			w.note(func(l *ledger) { l.urgent = max(l.urgent, t) })
+		case <-progress.C:
+			var isCopying bool
+			w.ledger.read(func(l *ledger) { isCopying = hasBusyConfirmer(l, time.Now()) })
+			if isPatient && isCopying {
+				return t, nil
+			}
 		case <-w.ended:
-			return errWriterEnded
+			return 0, errWriterEnded
 		case <-ctx.Done():
-			return ctx.Err()
+			return 0, ctx.Err()
 		}
 	}
 }
@@ -210,6 +231,7 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 				l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), now)
 				agreedAt = now
 			}
+			noteBusy(l, w.service.traffic.isBusy, now)
 			set, isChange = l.wanted(now)
 		})
 		// The version stays lower if the servers were restored from a snapshot. The answer to a proposal shows that.

@@ -59,8 +59,9 @@ type machine struct {
 	name    string
 	config  copies.Config
 
-	received  atomic.Int64 // bytes, at its port
-	isLimited atomic.Bool  // whether the files of its apps have a limit
+	received    atomic.Int64 // bytes, at its port
+	timePerByte atomic.Int64 // in nanoseconds; it slows its port down
+	isLimited   atomic.Bool  // whether the files of its apps have a limit
 
 	addr    string
 	key     []byte
@@ -120,7 +121,7 @@ func (m *machine) on() {
 	must.NoError(c.t, err)
 	must.NoError(c.t, os.RemoveAll(m.config.Links))
 	config := m.config
-	config.Listen = func() (net.Listener, error) { return countingListener{listener, &m.received}, nil }
+	config.Listen = func() (net.Listener, error) { return countingListener{listener, m}, nil }
 	service := copies.New(config)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -135,22 +136,25 @@ func (m *machine) on() {
 
 type countingListener struct {
 	net.Listener
-	received *atomic.Int64
+	machine *machine
 }
 
 func (l countingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return countingConn{conn, l.received}, err
+	return countingConn{conn, l.machine}, err
 }
 
 type countingConn struct {
 	net.Conn
-	received *atomic.Int64
+	machine *machine
 }
 
 func (c countingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.received.Add(int64(n))
+	c.machine.received.Add(int64(n))
+	if delay := c.machine.timePerByte.Load(); delay > 0 {
+		<-time.After(time.Duration(delay * int64(n)))
+	}
 	return n, err
 }
 

@@ -83,7 +83,7 @@ func writeLarge(path string, gib int) error {
 	return errors.Join(err, file.Close())
 }
 
-func TestALargeFileDoesNotHoldSmallWritesOfItsVolume(t *testing.T) {
+func TestALargeFileDoesNotMakeTheWriterConfirmAlone(t *testing.T) {
 	c := newCluster(t)
 	for _, m := range c.machines {
 		m.config.Store.Limit = uint64(*largeFile+4) << 29 // half of the file, and 2 GiB
@@ -108,7 +108,7 @@ func TestALargeFileDoesNotHoldSmallWritesOfItsVolume(t *testing.T) {
 			t.Fatalf("the copies do not catch up: %v", c.state())
 		}
 		name, before, sent := fmt.Sprint("small-", len(waits)), c.state(), time.Now()
-		c.post(name)
+		c.postPatiently(name)
 		waits = append(waits, time.Since(sent).Round(time.Millisecond))
 		if !c.machine("b").has(name, name) && !c.machine("c").has(name, name) {
 			alone++
@@ -125,8 +125,8 @@ func TestALargeFileDoesNotHoldSmallWritesOfItsVolume(t *testing.T) {
 	t.Logf("both copies had it after %v", time.Since(began).Round(time.Second))
 	t.Logf("%d of %d small writes were confirmed alone; the median wait was %v, and the worst %v",
 		alone, len(waits), waits[len(waits)/2], slices.Max(waits))
-	if slices.Max(waits) > 30*time.Second {
-		t.Error("the large file has held a small write")
+	if slices.Max(waits) < 50*time.Second && alone > 0 {
+		t.Error("the writer has not waited for its copies")
 	}
 
 	c.awaitWriter("a", "b", "c")
