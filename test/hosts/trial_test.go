@@ -110,9 +110,8 @@ func TestTrialOfOneMachineAndOfAWorkerDisturbsNoSite(t *testing.T) {
 	l := startNetwork(t)
 	l.Add(Ready, "a", "b")
 	a := l.Machine("a")
-	a.Run("truncate -s 2G /srv/disk && mkfs.btrfs -q /srv/disk && mkdir /srv/own && mount -o loop /srv/disk /srv/own")
-	l.Waypoint("machine", "init", "root@a", "-servers=1", "-network=none", "-volume-dir=/srv/own", "-domain="+Domain)
-	if left := a.Run("ls -A /srv/own"); left != "" {
+	l.Waypoint("machine", "init", "root@a", "-servers=1", "-network=none", "-domain="+Domain)
+	if left := a.Run("ls -A /var/lib/waypoint-volumes"); left != "" {
 		t.Errorf("the directory for volumes has %s", left)
 	}
 	wantAll(t, l.Waypoint("machine", "add", "root@b"), "trying to copy a write", "Ready: b.")
