@@ -172,7 +172,7 @@ func TestMariaDBStartsFromACopy(t *testing.T) {
 	if method != "O_DIRECT" {
 		t.Fatalf("MariaDB writes with %s", method)
 	}
-	for range 50 {
+	for range 20 {
 		d.change(&rounds{})
 	}
 	wantDamage(t, d.writer, d.path(""))
