@@ -6,18 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
-	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
 const project = `
 project = "files"
-
-volume "uploads" {
-  copies = 1
-}
 
 app "store" {
   build {
@@ -35,7 +29,7 @@ app "store" {
 const dockerfile = `FROM scratch
 COPY busybox /bin/busybox
 RUN ["/bin/busybox", "--install", "-s", "/bin"]
-CMD ["sh", "-c", "stat -f -c %T /data >/data/index.html && exec httpd -f -p $PORT -h /data"]
+CMD ["sh", "-c", "grep /data /proc/mounts >/data/index.html && exec httpd -f -p $PORT -h /data"]
 `
 
 func TestInitAndADeployment(t *testing.T) {
@@ -60,7 +54,6 @@ func TestInitAndADeployment(t *testing.T) {
 	must.NoError(t, run("waypoint machine init root@a -domain=apps.example.com"))
 	must.NoError(t, run("ip -oneline link show type wireguard | grep ."))
 	must.NoError(t, run("cp /bin/busybox .; waypoint init; waypoint up"))
-	wait.For(t, time.Minute, "the app to answer from its volume", func() bool {
-		return run("busybox wget -q -O - --header 'Host: store.apps.example.com' http://a | grep -x btrfs") == nil
-	})
+	must.NoError(t, run("busybox wget --header 'Host: store.apps.example.com' http://a/; cat index.html"))
+	must.NoError(t, run("grep -q '/data btrfs' index.html"))
 }
