@@ -20,6 +20,7 @@ type batcher struct {
 	send    func(p []byte) (int, error) // writes to conn, and gives up on a client that reads nothing
 	buffers *sync.Pool                  // of *[batchSize]byte
 	linger  time.Duration               // how long Close waits for the last bytes
+	speed   speed
 
 	mu      sync.Mutex
 	changed sync.Cond // is signaled when pending has been taken, and when the sending ends
@@ -78,6 +79,7 @@ func (b *batcher) flush() {
 			b.fail(err)
 			return
 		}
+		b.speed.add(time.Now(), len(batch))
 	}
 }
 

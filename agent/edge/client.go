@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -156,7 +155,8 @@ func limitStalls(
 		end = body.end
 	}
 	if r.ProtoMajor == 2 {
-		w = &stallWriter{ResponseWriter: w, control: control, limit: limit}
+		client := r.Context().Value(clientKey{}).(*clientConn)
+		w = &stallWriter{ResponseWriter: w, control: control, limit: limit, speed: &client.batcher.Load().speed}
 	}
 	return w, r, end
 }
@@ -246,11 +246,12 @@ func (r *stallReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stallWriter is the answer to an HTTP/2 request. The client must take each bufferSize bytes within limit.
+// stallWriter is the answer to an HTTP/2 request. The client must take each part of it within limit.
 type stallWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
 	limit   time.Duration
+	speed   *speed // of the connection
 }
 
 // Unwrap is for http.ResponseController.
@@ -258,15 +259,13 @@ func (w *stallWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements io.Writer. It writes in parts, because a slow client may need longer than the limit for all of p.
 func (w *stallWriter) Write(p []byte) (n int, err error) {
-	for part := range slices.Chunk(p, bufferSize) {
+	for n < len(p) && err == nil {
+		part := p[n:min(len(p), n+w.speed.partSize(time.Now()))]
 		err = w.within(func() error {
 			written, err := w.ResponseWriter.Write(part)
 			n += written
 			return err
 		})
-		if err != nil {
-			break
-		}
 	}
 	return n, err
 }
