@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -56,6 +57,22 @@ const caddyConfig = `{
 }
 `
 
+// traefikRoutes takes the URL of the app.
+const traefikRoutes = `http:
+  routers:
+    plain: {entryPoints: [plain], rule: 'PathPrefix("/")', service: app}
+    secure: {entryPoints: [secure], rule: 'PathPrefix("/")', service: app, tls: {}}
+  services:
+    app: {loadBalancer: {servers: [{url: %q}]}}
+tls:
+  certificates: [{certFile: cert.pem, keyFile: key.pem}]
+`
+
+// condaProgram returns the path of a program that test/bench/setup installs.
+func condaProgram(name string) string {
+	return filepath.Join(cmp.Or(os.Getenv("WAYPOINT_TEST_CACHE"), "/var/cache/waypoint-test"), "proxies", "bin", name)
+}
+
 // nginxProgram finds Debian's also for users who lack its folder in their PATH.
 func nginxProgram() string {
 	if path, err := exec.LookPath("nginx"); err == nil {
@@ -94,11 +111,49 @@ func startCaddy(ctx context.Context, dir string, app url.URL) (to target, stop f
 	if err := os.WriteFile(config, fmt.Appendf(nil, caddyConfig, handler, addrs[0], addrs[1]), 0o600); err != nil {
 		return to, nil, err
 	}
-	cmd := exec.Command("caddy", "run", "--config", config)
+	cmd := exec.Command(condaProgram("caddy"), "run", "--config", config)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir)
 	stop, err = startServer(ctx, addrs[1], cmd)
 	return target{host: webHost, plain: addrs[0], secure: addrs[1]}, stop, err
+}
+
+// startTraefik starts Traefik in front of an app, with its defaults but for the calls to its makers. The folder dir has
+// the certificate.
+func startTraefik(ctx context.Context, dir string, app url.URL) (to target, stop func(), err error) {
+	addrs, err := freeAddrs(2)
+	if err != nil {
+		return to, nil, err
+	}
+	routes := filepath.Join(dir, "traefik-"+app.Scheme+".yaml")
+	if err := os.WriteFile(routes, fmt.Appendf(nil, traefikRoutes, app.String()), 0o600); err != nil {
+		return to, nil, err
+	}
+	cmd := exec.Command(condaProgram("traefik"), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
+		"--entryPoints.plain.address="+addrs[0], "--entryPoints.secure.address="+addrs[1],
+		"--providers.file.filename="+routes, "--providers.file.watch=false", "--serversTransport.insecureSkipVerify=true")
+	cmd.Dir = dir
+	stop, err = startServer(ctx, addrs[1], cmd)
+	if err != nil {
+		return to, nil, err
+	}
+	// Traefik listens before it has read its routes.
+	err = harness.Until(ctx, 10*time.Second, func() error {
+		answer, err := http.Get("http://" + addrs[0])
+		if err != nil {
+			return err
+		}
+		defer answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			return fmt.Errorf("start traefik: it answers with %s", answer.Status)
+		}
+		return nil
+	})
+	if err != nil {
+		stop()
+		return to, nil, err
+	}
+	return target{host: webHost, plain: addrs[0], secure: addrs[1]}, stop, nil
 }
 
 // serveProxy is the proxy that bursts are compared with: the standard library's,

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -20,7 +21,7 @@ const (
 	urlName     = "url"
 	urlRequests = 64 // at a time
 	urlWarmUp   = 500 * time.Millisecond
-	urlRound    = 2 * time.Second
+	urlRound    = 1500 * time.Millisecond
 )
 
 // target is something that answers requests for a host, without TLS at one address and with TLS at another.
@@ -28,36 +29,41 @@ type target struct{ host, plain, secure string }
 
 // way is one way of Waypoint to an app, with the peers that reach the app in a like manner.
 type way struct {
-	name                   string
-	waypoint, caddy, nginx target
+	name                            string
+	waypoint, caddy, traefik, nginx target
 	// These are the least ratios of the rates, by the size of the page.
-	toCaddy, toNginx map[int]float64
-	tail             bar // of the 99th percentile, to Caddy's
+	toCaddy, toTraefik, toNginx map[int]float64
+	tail                        bar // of the 99th percentile, to Caddy's
 }
 
 // traffic is what visitors send.
 type traffic struct {
-	secure bool // HTTPS with HTTP/2, or else plain HTTP/1.1
-	size   int
+	secure      bool // HTTPS with HTTP/2, or else plain HTTP/1.1
+	size        int
+	connections int // which share the urlRequests
 }
 
 func (l traffic) String() string {
 	if l.secure {
-		return fmt.Sprintf("%d KiB by HTTPS and HTTP/2", l.size>>10)
+		return fmt.Sprintf("%d KiB by HTTPS and HTTP/2 on %d connections", l.size>>10, l.connections)
 	}
 	return fmt.Sprintf("%d KiB by plain HTTP/1.1", l.size>>10)
 }
 
-// measureURL measures, once, requests at the URLs of a service of a swarm, and at nginx and Caddy in front of it.
+// measureURL measures, once, requests at the URLs of a service of a swarm, and at the peers in front of it.
 func measureURL(ctx context.Context, shared *harness.Cluster) ([]row, error) {
-	if err := need("h2load", "openssl", nginxProgram(), "caddy"); err != nil {
+	if err := need("h2load", "openssl", nginxProgram()); err != nil {
 		return nil, err
+	}
+	if need(condaProgram("caddy"), condaProgram("traefik")) != nil {
+		return nil, errors.New(`caddy or traefik is missing: run "test/bench/setup"`)
 	}
 	return inSwarm(ctx, shared, func(c *harness.Cluster, app string) (rows []row, err error) {
 		edge := c.Nodes[0].URL
+		toFaster := map[int]float64{smallPage: 1.8, largePage: 1.2} // Both rows hold if that of the faster peer does.
 		near := way{
 			name: "same machine", waypoint: target{webHost, edge, edge}, tail: bar{ratioAtMost, 1},
-			toCaddy: map[int]float64{smallPage: 1.5, largePage: 1.2}, toNginx: map[int]float64{smallPage: 0.5, largePage: 1},
+			toCaddy: toFaster, toTraefik: toFaster, toNginx: map[int]float64{smallPage: 0.5, largePage: 1},
 		}
 		far := way{
 			name: "another machine", waypoint: target{farHost, edge, edge},
@@ -74,7 +80,7 @@ func measureURL(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 
 // measure starts the peers in front of an app, and returns the rows for all loads.
 func (w way) measure(ctx context.Context, dir string, app url.URL) (rows []row, err error) {
-	var stopNginx, stopCaddy func()
+	var stopNginx, stopCaddy, stopTraefik func()
 	w.nginx, stopNginx, err = startNginx(ctx, dir, app)
 	if err != nil {
 		return nil, err
@@ -85,7 +91,15 @@ func (w way) measure(ctx context.Context, dir string, app url.URL) (rows []row, 
 		return nil, err
 	}
 	defer stopCaddy()
-	for _, l := range []traffic{{true, smallPage}, {true, largePage}, {false, smallPage}, {false, largePage}} {
+	w.traefik, stopTraefik, err = startTraefik(ctx, dir, app)
+	if err != nil {
+		return nil, err
+	}
+	defer stopTraefik()
+	for _, l := range []traffic{
+		{true, smallPage, 8}, {true, largePage, 8}, {true, largePage, 16},
+		{false, smallPage, urlRequests}, {false, largePage, urlRequests},
+	} {
 		more, err := w.compare(ctx, dir, l)
 		if err != nil {
 			return nil, err
@@ -98,7 +112,7 @@ func (w way) measure(ctx context.Context, dir string, app url.URL) (rows []row, 
 // compare sends one load to Waypoint and to each peer.
 func (w way) compare(ctx context.Context, dir string, l traffic) ([]row, error) {
 	rates, tails := map[target][]float64{}, map[target][]float64{}
-	for _, to := range []target{w.nginx, w.waypoint, w.caddy} {
+	for _, to := range []target{w.nginx, w.traefik, w.waypoint, w.caddy} {
 		times, err := l.send(ctx, to, filepath.Join(dir, "requests"))
 		if err != nil {
 			return nil, err
@@ -117,17 +131,21 @@ func (w way) compare(ctx context.Context, dir string, l traffic) ([]row, error) 
 	}
 	tail := row{name: name + ", 99th percentile", unit: "ms", peer: "Caddy", bar: w.tail}
 	tail.samples, tail.against = tails[w.waypoint], tails[w.caddy]
-	return []row{rate("Caddy", w.caddy, w.toCaddy[l.size]), rate("nginx", w.nginx, w.toNginx[l.size]), tail}, nil
+	return []row{
+		rate("Caddy", w.caddy, w.toCaddy[l.size]),
+		rate("Traefik", w.traefik, w.toTraefik[l.size]),
+		rate("nginx", w.nginx, w.toNginx[l.size]),
+		tail,
+	}, nil
 }
 
 // send returns how many milliseconds each request of a round has taken. A request that fails is an error.
 func (l traffic) send(ctx context.Context, to target, log string) ([]float64, error) {
-	const streams = 8 // on each connection with HTTP/2
 	scheme, addr := "http", to.plain
-	shape := fmt.Sprintf("--h1 --clients=%d", urlRequests)
+	shape := fmt.Sprintf("--h1 --clients=%d", l.connections)
 	if l.secure {
 		scheme, addr = "https", to.secure
-		shape = fmt.Sprintf("--clients=%d --max-concurrent-streams=%d", urlRequests/streams, streams)
+		shape = fmt.Sprintf("--clients=%d --max-concurrent-streams=%d", l.connections, urlRequests/l.connections)
 	}
 	args := append(strings.Fields(shape), "--connect-to="+addr, "--log-file="+log,
 		fmt.Sprintf("--warm-up-time=%dms", urlWarmUp.Milliseconds()), fmt.Sprintf("--duration=%dms", urlRound.Milliseconds()),
