@@ -85,7 +85,7 @@ func (x CheckpointRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CheckpointRequest_Step.Descriptor instead.
 func (CheckpointRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Step lists the steps in their order.
@@ -156,7 +156,7 @@ func (x TrialRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TrialRequest_Step.Descriptor instead.
 func (TrialRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Ref names a volume, and the generation in which the caller acts.
@@ -330,7 +330,9 @@ type Header struct {
 	// parent is the round to which the data is the difference. It is unset if the data has all files.
 	Parent *copiespb.Round `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
 	// keep lists the older rounds that some holder still needs. The receiver deletes the others.
-	Keep          []*copiespb.Round `protobuf:"bytes,4,rep,name=keep,proto3" json:"keep,omitempty"`
+	Keep []*copiespb.Round `protobuf:"bytes,4,rep,name=keep,proto3" json:"keep,omitempty"`
+	// batch may be unset. Release 0.3 ignores it.
+	Batch         *Batch `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +395,68 @@ func (x *Header) GetKeep() []*copiespb.Round {
 	return nil
 }
 
+func (x *Header) GetBatch() *Batch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// Batch is the rounds of several volumes from one instant. The receiver stores none of them before all have arrived. If
+// the call for one of them fails, the sender cancels the others.
+type Batch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// size is the number of rounds.
+	Size          uint32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Batch) Reset() {
+	*x = Batch{}
+	mi := &file_api_linkpb_link_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Batch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Batch) ProtoMessage() {}
+
+func (x *Batch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Batch.ProtoReflect.Descriptor instead.
+func (*Batch) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Batch) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Batch) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 type RoundsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// rounds are those on the machine's disk, oldest first.
@@ -403,7 +467,7 @@ type RoundsResponse struct {
 
 func (x *RoundsResponse) Reset() {
 	*x = RoundsResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[3]
+	mi := &file_api_linkpb_link_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +479,7 @@ func (x *RoundsResponse) String() string {
 func (*RoundsResponse) ProtoMessage() {}
 
 func (x *RoundsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[3]
+	mi := &file_api_linkpb_link_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +492,7 @@ func (x *RoundsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundsResponse.ProtoReflect.Descriptor instead.
 func (*RoundsResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{3}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RoundsResponse) GetRounds() []*copiespb.Round {
@@ -449,7 +513,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[4]
+	mi := &file_api_linkpb_link_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +525,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[4]
+	mi := &file_api_linkpb_link_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +538,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{4}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConfirmResponse) GetPendingTicket() uint64 {
@@ -498,7 +562,7 @@ type CompareRequest struct {
 
 func (x *CompareRequest) Reset() {
 	*x = CompareRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[5]
+	mi := &file_api_linkpb_link_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -510,7 +574,7 @@ func (x *CompareRequest) String() string {
 func (*CompareRequest) ProtoMessage() {}
 
 func (x *CompareRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[5]
+	mi := &file_api_linkpb_link_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -523,7 +587,7 @@ func (x *CompareRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRequest.ProtoReflect.Descriptor instead.
 func (*CompareRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{5}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CompareRequest) GetVolume() *Ref {
@@ -562,7 +626,7 @@ type CompareResponse struct {
 
 func (x *CompareResponse) Reset() {
 	*x = CompareResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[6]
+	mi := &file_api_linkpb_link_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +638,7 @@ func (x *CompareResponse) String() string {
 func (*CompareResponse) ProtoMessage() {}
 
 func (x *CompareResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[6]
+	mi := &file_api_linkpb_link_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +651,7 @@ func (x *CompareResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareResponse.ProtoReflect.Descriptor instead.
 func (*CompareResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{6}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7}
 }
 
 // CheckpointRequest asks for the next step of a checkpoint. Only the first request has more than its step.
@@ -606,7 +670,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[7]
+	mi := &file_api_linkpb_link_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +682,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[7]
+	mi := &file_api_linkpb_link_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +695,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckpointRequest) GetStep() CheckpointRequest_Step {
@@ -681,7 +745,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[8]
+	mi := &file_api_linkpb_link_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +757,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[8]
+	mi := &file_api_linkpb_link_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +770,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{8}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckpointResponse) GetRounds() map[string]*copiespb.Round {
@@ -736,7 +800,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[9]
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +812,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[9]
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +825,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TrialRequest) GetStep() TrialRequest_Step {
@@ -794,7 +858,7 @@ type TrialResponse struct {
 
 func (x *TrialResponse) Reset() {
 	*x = TrialResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +870,7 @@ func (x *TrialResponse) String() string {
 func (*TrialResponse) ProtoMessage() {}
 
 func (x *TrialResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +883,7 @@ func (x *TrialResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
 func (*TrialResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TrialResponse) GetFailures() []*TrialResponse_Failure {
@@ -837,7 +901,7 @@ type TrialRoundRequest struct {
 
 func (x *TrialRoundRequest) Reset() {
 	*x = TrialRoundRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	mi := &file_api_linkpb_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +913,7 @@ func (x *TrialRoundRequest) String() string {
 func (*TrialRoundRequest) ProtoMessage() {}
 
 func (x *TrialRoundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	mi := &file_api_linkpb_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +926,7 @@ func (x *TrialRoundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRoundRequest.ProtoReflect.Descriptor instead.
 func (*TrialRoundRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12}
 }
 
 type TrialRequest_Target struct {
@@ -876,7 +940,7 @@ type TrialRequest_Target struct {
 
 func (x *TrialRequest_Target) Reset() {
 	*x = TrialRequest_Target{}
-	mi := &file_api_linkpb_link_proto_msgTypes[13]
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +952,7 @@ func (x *TrialRequest_Target) String() string {
 func (*TrialRequest_Target) ProtoMessage() {}
 
 func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[13]
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +965,7 @@ func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest_Target.ProtoReflect.Descriptor instead.
 func (*TrialRequest_Target) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{9, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
 }
 
 func (x *TrialRequest_Target) GetMachine() string {
@@ -931,7 +995,7 @@ type TrialResponse_Failure struct {
 
 func (x *TrialResponse_Failure) Reset() {
 	*x = TrialResponse_Failure{}
-	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	mi := &file_api_linkpb_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1007,7 @@ func (x *TrialResponse_Failure) String() string {
 func (*TrialResponse_Failure) ProtoMessage() {}
 
 func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	mi := &file_api_linkpb_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1020,7 @@ func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse_Failure.ProtoReflect.Descriptor instead.
 func (*TrialResponse_Failure) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11, 0}
 }
 
 func (x *TrialResponse_Failure) GetPeer() string {
@@ -998,12 +1062,16 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x06ticket\x18+ \x01(\x04R\x06ticket\"H\n" +
 	"\x05Piece\x12+\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.machinelink.HeaderR\x06header\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xbc\x01\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xe6\x01\n" +
 	"\x06Header\x12(\n" +
 	"\x06volume\x18\x01 \x01(\v2\x10.machinelink.RefR\x06volume\x12,\n" +
 	"\x05round\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12.\n" +
 	"\x06parent\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x06parent\x12*\n" +
-	"\x04keep\x18\x04 \x03(\v2\x16.waypoint.copies.RoundR\x04keep\"@\n" +
+	"\x04keep\x18\x04 \x03(\v2\x16.waypoint.copies.RoundR\x04keep\x12(\n" +
+	"\x05batch\x18\x05 \x01(\v2\x12.machinelink.BatchR\x05batch\"+\n" +
+	"\x05Batch\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\rR\x04size\"@\n" +
 	"\x0eRoundsResponse\x12.\n" +
 	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\"8\n" +
 	"\x0fConfirmResponse\x12%\n" +
@@ -1091,64 +1159,66 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_api_linkpb_link_proto_goTypes = []any{
 	(CheckpointRequest_Step)(0),   // 0: machinelink.CheckpointRequest.Step
 	(TrialRequest_Step)(0),        // 1: machinelink.TrialRequest.Step
 	(*Ref)(nil),                   // 2: machinelink.Ref
 	(*Piece)(nil),                 // 3: machinelink.Piece
 	(*Header)(nil),                // 4: machinelink.Header
-	(*RoundsResponse)(nil),        // 5: machinelink.RoundsResponse
-	(*ConfirmResponse)(nil),       // 6: machinelink.ConfirmResponse
-	(*CompareRequest)(nil),        // 7: machinelink.CompareRequest
-	(*CompareResponse)(nil),       // 8: machinelink.CompareResponse
-	(*CheckpointRequest)(nil),     // 9: machinelink.CheckpointRequest
-	(*CheckpointResponse)(nil),    // 10: machinelink.CheckpointResponse
-	(*TrialRequest)(nil),          // 11: machinelink.TrialRequest
-	(*TrialResponse)(nil),         // 12: machinelink.TrialResponse
-	(*TrialRoundRequest)(nil),     // 13: machinelink.TrialRoundRequest
-	nil,                           // 14: machinelink.CheckpointResponse.RoundsEntry
-	(*TrialRequest_Target)(nil),   // 15: machinelink.TrialRequest.Target
-	(*TrialResponse_Failure)(nil), // 16: machinelink.TrialResponse.Failure
-	(*copiespb.Round)(nil),        // 17: waypoint.copies.Round
+	(*Batch)(nil),                 // 5: machinelink.Batch
+	(*RoundsResponse)(nil),        // 6: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil),       // 7: machinelink.ConfirmResponse
+	(*CompareRequest)(nil),        // 8: machinelink.CompareRequest
+	(*CompareResponse)(nil),       // 9: machinelink.CompareResponse
+	(*CheckpointRequest)(nil),     // 10: machinelink.CheckpointRequest
+	(*CheckpointResponse)(nil),    // 11: machinelink.CheckpointResponse
+	(*TrialRequest)(nil),          // 12: machinelink.TrialRequest
+	(*TrialResponse)(nil),         // 13: machinelink.TrialResponse
+	(*TrialRoundRequest)(nil),     // 14: machinelink.TrialRoundRequest
+	nil,                           // 15: machinelink.CheckpointResponse.RoundsEntry
+	(*TrialRequest_Target)(nil),   // 16: machinelink.TrialRequest.Target
+	(*TrialResponse_Failure)(nil), // 17: machinelink.TrialResponse.Failure
+	(*copiespb.Round)(nil),        // 18: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	17, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	17, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	18, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	18, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
 	4,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
 	2,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	17, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	17, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	17, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	17, // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	2,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	17, // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
-	0,  // 10: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
-	2,  // 11: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
-	14, // 12: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
-	1,  // 13: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
-	15, // 14: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
-	16, // 15: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
-	17, // 16: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
-	2,  // 17: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	3,  // 18: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	7,  // 19: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	2,  // 20: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	9,  // 21: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
-	11, // 22: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
-	13, // 23: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
-	5,  // 24: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	5,  // 25: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	8,  // 26: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	6,  // 27: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	10, // 28: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
-	12, // 29: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
-	3,  // 30: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
-	24, // [24:31] is the sub-list for method output_type
-	17, // [17:24] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	18, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	18, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	18, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	5,  // 7: machinelink.Header.batch:type_name -> machinelink.Batch
+	18, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	2,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	18, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	0,  // 11: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
+	2,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
+	15, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	1,  // 14: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
+	16, // 15: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
+	17, // 16: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
+	18, // 17: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	2,  // 18: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	3,  // 19: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	8,  // 20: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	2,  // 21: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	10, // 22: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	12, // 23: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
+	14, // 24: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
+	6,  // 25: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	6,  // 26: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	9,  // 27: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	7,  // 28: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	11, // 29: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	13, // 30: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
+	3,  // 31: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -1162,7 +1232,7 @@ func file_api_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

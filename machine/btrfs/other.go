@@ -53,3 +53,5 @@ func blockAt(*os.File, uint64) (block, error)        { return block{}, Supported
 func readUnchecked(*os.File, uint64) ([]byte, error) { return nil, Supported() }
 func tearsWrites(string) bool                        { return false }
 func isCached(_, _ string, _ uint64, _ block) bool   { return false }
+
+func startCommit(*os.File) error { return Supported() }

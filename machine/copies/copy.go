@@ -130,14 +130,16 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	keep := roundsOf(header.GetKeep()).with(stored.newest(), parent, arriving)
 	r.prune(ctx, stored.without(keep), stored.before(stored.with(arriving).newest()))
 	if stored.has(arriving) {
-		return nil
+		return errs.ToStatus(r.service.batches.await(ctx, header.GetBatch()))
 	}
 	return r.store(ctx, first, stream, func(in io.Reader) error {
 		// The store itself refuses only large rounds, and many small ones would fill it too.
 		if !r.role.isHandover && refusesRounds(&r.taken, r.volume().Bytes(), r.service.room.get().Room) {
 			return errs.New(errs.Exhausted, "the store is full, apart from its reserve: make room on its disk")
 		}
-		return r.files.Receive(ctx, arriving.name(), in)
+		return r.service.batches.hold(ctx, header.GetBatch(), in, func(ctx context.Context, in io.Reader) error {
+			return r.files.Receive(ctx, arriving.name(), in)
+		})
 	})
 }
 

@@ -8,11 +8,13 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"waypoint/api/copiespb"
 	"waypoint/machine/btrfs"
 )
 
-// history is the rounds of a writer. It takes new ones, and knows which old ones some holder still needs.
+// history is the rounds of a writer. It knows which old ones some holder still needs.
 type history struct {
 	files      *btrfs.Volume
 	generation uint64
@@ -24,6 +26,8 @@ type history struct {
 	lookedAt time.Time // when the files were last compared with the newest round
 	looked   ticket    // the newest ticket at that time
 
+	tornWarning rate.Sometimes
+
 	mu        sync.Mutex
 	stored    rounds
 	inherited rounds            // those from before this writer, which a copy that has not answered yet may have
@@ -31,52 +35,34 @@ type history struct {
 	inUse     map[round]int
 	failure   error // why the last round could not be taken
 	failingAt time.Time
-	takenAt   time.Time // when the newest round was begun
+	takenAt   time.Time // when the newest round of the volume or of a sibling was begun
 }
 
 func newHistory(files *btrfs.Volume, generation uint64, stored rounds, volume func() *copiespb.Volume) *history {
 	return &history{
-		files:      files,
-		generation: generation,
-		volume:     volume,
-		stored:     stored,
-		inherited:  stored,
-		copies:     map[string]rounds{},
-		inUse:      map[round]int{},
+		tornWarning: rate.Sometimes{Interval: warnInterval},
+		files:       files,
+		generation:  generation,
+		volume:      volume,
+		stored:      stored,
+		inherited:   stored,
+		copies:      map[string]rounds{},
+		inUse:       map[round]int{},
 	}
 }
 
-// take returns a round with all that was written before a ticket, or more than roundInterval ago. Callers that come
-// at about the same time share a round. The round is kept until release is called.
-func (h *history) take(t ticket) (r round, release func(), err error) {
-	h.taking.Lock()
-	defer h.taking.Unlock()
-	if h.isClosed {
-		return round{}, nil, errWriterEnded
-	}
-	r = h.all().newestIn(h.generation)
-	now := time.Now()
-	if h.looked < t || (h.untilNextRound() <= 0 && now.Sub(h.lookedAt) > pollInterval/2) {
-		r, err = takeRound(h.files, h.generation, h.all())
-		if err == nil {
-			h.looked = t
-			h.lookedAt = now
-		}
-	}
+// newest returns the result of the last look at the files. The caller holds taking.
+func (h *history) newest() takenRound {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err != nil && h.failure == nil {
-		h.failingAt = time.Now()
+	switch {
+	case h.isClosed:
+		return takenRound{err: errWriterEnded, release: func() {}}
+	case h.failure != nil:
+		return takenRound{err: h.failure, release: func() {}}
 	}
-	h.failure = err
-	if err != nil {
-		return round{}, nil, err
-	}
-	if !h.stored.has(r) {
-		h.stored = h.stored.with(r)
-		h.takenAt = now
-	}
-	return r, h.use(r), nil
+	r := h.stored.newestIn(h.generation)
+	return takenRound{ticket: h.looked, round: r, release: h.use(r)}
 }
 
 // untilNextRound returns for how long only a new ticket leads to another round.

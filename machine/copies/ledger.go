@@ -59,6 +59,7 @@ type copyState struct {
 	backlog      int64         // the bytes that the preferred copy has got since this copy's last round
 	lastTransfer time.Duration // how long that round took to send and to store
 
+	hasOwnFault bool      // the problem is not one of the connection, which all volumes share
 	awaitsRound bool      // the writer is taking the round that the copy gets next
 	busyAt      time.Time // when the copy last had a reason to be late
 }
@@ -141,6 +142,7 @@ func (l *ledger) cover(machine string, t ticket, now time.Time) {
 	c.isPrompt = c.lateBy(now) < promptLimit
 	c.owesSince = time.Time{}
 	c.problem = ""
+	c.hasOwnFault = false
 	isAhead := c.covered > l.covered(l.preferred) || !slices.Contains(l.confirmers, l.preferred)
 	if isAhead && slices.Contains(l.confirmers, machine) {
 		l.preferred = machine

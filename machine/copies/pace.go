@@ -30,8 +30,8 @@ func isSpare(l *ledger, machine string, now time.Time) bool {
 	if machine == l.preferred || l.isDue(machine) || !isWell(machine) || !isWell(l.preferred) {
 		return false
 	}
-	preferred := l.copies[l.preferred]
-	return max(preferred.lastTransfer, preferred.lateBy(now)) < quickLimit && l.copies[machine].backlog < maxBacklog
+	c, preferred := l.copies[machine], l.copies[l.preferred]
+	return max(preferred.lastTransfer, preferred.lateBy(now)) < quickLimit && c.backlog < maxBacklog && c.owesSince.IsZero()
 }
 
 // noteTransfer notes that a copy has got a round of some bytes.
@@ -53,7 +53,9 @@ func (s *sender) skipRounds(ctx context.Context) {
 	if w.history.has(machine, w.history.all().newest()) {
 		return
 	}
+	s.turn <- struct{}{}
 	ctx, cancel := context.WithDeadline(ctx, s.sentAt.Add(spareInterval))
+	<-s.turn
 	defer cancel()
 	isNeeded := false
 	for !isNeeded && ctx.Err() == nil {

@@ -21,7 +21,12 @@ const rebuildPause = 10 * time.Second
 func (s *sender) rebuildIfDue(ctx context.Context) {
 	machine := s.copy.machine
 	isDue := s.writer.volume().NeedsRebuild(machine) && time.Now().After(s.rebuildAt)
-	if !isDue || s.ask(ctx) != nil { // The next update reports a copy that does not answer.
+	if !isDue {
+		return
+	}
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	if s.ask(ctx) != nil { // The next update reports a copy that does not answer.
 		return
 	}
 	began := time.Now()

@@ -2,10 +2,12 @@ package copies
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
+	"waypoint/api/linkpb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/task"
@@ -44,7 +46,7 @@ func (w *writer) runSenders(ctx context.Context) error {
 		w.note(func(l *ledger) { l.setCopies(machines, isDown, time.Now()) })
 		for _, machine := range machines {
 			if stops[machine] == nil {
-				s := &sender{writer: w, copy: w.remote(machine, w.generation)}
+				s := &sender{writer: w, copy: w.remote(machine, w.generation), turn: make(chan struct{}, 1)}
 				stops[machine] = start(ctx, group, s.run)
 			}
 		}
@@ -84,8 +86,12 @@ func start(ctx context.Context, group *task.Group, fn func(context.Context)) (st
 
 // sender keeps one copy up to date, with one round at a time.
 type sender struct {
-	writer          *writer
-	copy            remote
+	writer *writer
+	copy   remote
+	ctx    context.Context // ends when the sender stops
+
+	// turn has a value while the sender or a partner calls the copy. It guards answeredAt, sentAt, refusals and trimmed.
+	turn            chan struct{}
 	answeredAt      time.Time // when the copy last said what it has; zero after a failure
 	sentAt          time.Time // when the copy last got a round
 	refusals        refusals
@@ -100,16 +106,24 @@ type sender struct {
 
 func (s *sender) run(ctx context.Context) {
 	machine := s.copy.machine
+	s.ctx = ctx
+	s.writer.senders.Store(machine, s)
+	defer func() {
+		s.writer.senders.Delete(machine)
+		s.turn <- struct{}{} // No partner uses the sender from now on.
+	}()
 	pause := backoff.New(retryPause, maxRetryPause)
 	for ctx.Err() == nil {
 		began := time.Now()
 		known := momentOf(s.writer)
 		s.writer.note(func(l *ledger) { l.ask(machine, began) })
 		s.rebuildIfDue(ctx)
-		if err := s.update(ctx); err != nil {
-			s.answeredAt = time.Time{}
-			s.writer.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
-			s.writer.warn(ctx, "failed to update the copy on "+machine, err)
+		err := s.update(ctx)
+		if errors.Is(err, errPostponed) {
+			_ = task.Sleep(ctx, retryPause/10)
+			continue
+		}
+		if err != nil {
 			if errs.Is(err, errs.Exhausted) {
 				// Each attempt takes room from the volumes of that machine for a while.
 				awaitShrinking(ctx, s.writer, min(refusedPauses*time.Since(began), maxRefusedPause))
@@ -130,12 +144,14 @@ func (s *sender) run(ctx context.Context) {
 // awaitWork returns when the copy may need another update.
 func (s *sender) awaitWork(ctx context.Context, since moment) {
 	machine := s.copy.machine
+	s.turn <- struct{}{}
 	limit := recheckInterval - time.Since(s.answeredAt)
 	if age := time.Since(s.currentAt); s.trimmed == nil {
 		limit = min(limit, trimDelay-age)
 	} else if !s.isSettled {
 		limit = min(limit, settledAfter-age)
 	}
+	<-s.turn
 	if since.volume.NeedsRebuild(machine) {
 		limit = min(limit, time.Until(s.rebuildAt))
 	}
@@ -148,45 +164,64 @@ func (s *sender) awaitWork(ctx context.Context, since moment) {
 	})
 }
 
-// update covers the newest ticket. If nothing has changed and nobody waits, it does not use the network.
-func (s *sender) update(ctx context.Context) error {
+// fail notes why an update has failed.
+func (s *sender) fail(ctx context.Context, err error) {
+	s.writer.note(func(l *ledger) {
+		l.copies[s.copy.machine].problem = describe(err)
+		l.copies[s.copy.machine].hasOwnFault = !isConnectionError(err)
+	})
+	s.writer.warn(ctx, "failed to update the copy on "+s.copy.machine, err)
+}
+
+// begin makes sure that the writer knows which rounds the copy has.
+func (s *sender) begin(ctx context.Context) error {
+	s.writer.note(func(l *ledger) { l.ask(s.copy.machine, time.Now()) })
+	if time.Since(s.answeredAt) <= recheckInterval {
+		return nil
+	}
+	s.trimmed = nil // A power cut can bring deleted rounds back.
+	return s.ask(ctx)
+}
+
+// deliver covers the ticket of a round. The batch counts the round unless the copy is known to have it.
+func (s *sender) deliver(ctx context.Context, taken takenRound, batch *linkpb.Batch) error {
+	if taken.err != nil {
+		return taken.err
+	}
 	machine := s.copy.machine
-	if time.Since(s.answeredAt) > recheckInterval {
-		s.trimmed = nil // A power cut can bring deleted rounds back.
-		if err := s.ask(ctx); err != nil {
-			return err
-		}
-	}
-	s.writer.note(func(l *ledger) { l.copies[machine].awaitsRound = true })
-	t, r, release, err := s.writer.look()
-	s.writer.note(func(l *ledger) { l.copies[machine].awaitsRound = false })
-	if err != nil {
-		return err
-	}
-	defer release()
 	var covered ticket
 	s.writer.ledger.read(func(l *ledger) { covered = l.covered(machine) })
-	if covered < t && s.writer.history.has(machine, r) {
+	if covered < taken.ticket && s.writer.history.has(machine, taken.round) {
+		batch = nil
 		// The question shows that the copy has not heard of a takeover.
 		if err := s.ask(ctx); err != nil {
 			return err
 		}
 	}
-	if !s.writer.history.has(machine, r) {
-		if err := s.send(ctx, r); err != nil {
+	if !s.writer.history.has(machine, taken.round) {
+		if err := s.send(ctx, taken.round, batch); err != nil {
 			return err
 		}
 	}
 	named := s.writer.history.missing(machine)
 	s.writer.note(func(l *ledger) {
-		l.cover(machine, t, time.Now())
+		l.cover(machine, taken.ticket, time.Now())
 		l.copies[machine].lacksSnapshots = !named.isZero()
 	})
-	if !named.isZero() {
-		s.writer.note(func(l *ledger) { l.ask(machine, time.Now()) })
-		return s.send(ctx, named)
+	return nil
+}
+
+// followUp sends a named round that the copy lacks, or trims the copy. The copy has just got the round r.
+func (s *sender) followUp(ctx context.Context, r round) error {
+	named := s.writer.history.missing(s.copy.machine)
+	switch {
+	case named.isZero():
+		return s.trimIfDue(ctx, r)
+	case named.compare(r) > 0:
+		return nil // It would overtake the rounds of the siblings, so it waits for the next update.
 	}
-	return s.trimIfDue(ctx, r)
+	s.writer.note(func(l *ledger) { l.ask(s.copy.machine, time.Now()) })
+	return s.send(ctx, named, nil)
 }
 
 // trimIfDue frees what an idle copy no longer needs. The copy has the round r, which has the writer's present files.
@@ -228,12 +263,13 @@ func (s *sender) ask(ctx context.Context) error {
 	return err
 }
 
-func (s *sender) send(ctx context.Context, r round) error {
+func (s *sender) send(ctx context.Context, r round, batch *linkpb.Batch) error {
 	t, release := s.writer.history.plan(s.copy.machine, r)
 	defer release()
 	began := time.Now()
 	sent := &meter{traffic: &s.writer.service.traffic, machine: s.copy.machine}
 	defer sent.close()
+	t.batch = batch
 	t.onPiece = sent.count
 	has, err := s.copy.send(ctx, s.writer.files, s.refusals.adapt(t))
 	s.refusals.note(err)

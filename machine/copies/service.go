@@ -74,6 +74,7 @@ type Service struct {
 	cluster shared[cluster]
 	pool    *link.Pool
 	traffic traffic
+	batches barriers
 
 	health    *healthFile
 	comparing chan struct{} // has a value while a volume is compared with a copy

@@ -22,6 +22,7 @@ type transfer struct {
 	parent round  // both sides have it; without one, all files are sent
 	keep   rounds // the copy deletes all other old rounds
 
+	batch         *linkpb.Batch
 	withoutClones bool
 	onPiece       func(bytes int) // is called for each piece that has left, unless it is nil
 }
@@ -93,7 +94,9 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 	pieces := &pieceWriter{
 		stream:  stream,
 		onPiece: t.onPiece,
-		header:  &linkpb.Header{Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto()},
+		header: &linkpb.Header{
+			Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto(), Batch: t.batch,
+		},
 	}
 	buffer := bufio.NewWriterSize(pieces, pieceSize)
 	send := files.Send

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"waypoint/api/copiespb"
@@ -32,6 +33,7 @@ type writer struct {
 	ended      <-chan struct{} // closed when the machine stops being this writer
 
 	subpaths *subpathKeeper
+	senders  sync.Map // by machine
 
 	history *history
 	ledger  shared[ledger] // changed only with note
@@ -203,13 +205,11 @@ func (w *writer) hasEnded() bool {
 // look returns the newest ticket, and a round with all that was written before that ticket. The round is kept until
 // release is called.
 func (w *writer) look() (t ticket, r round, release func(), err error) {
-	t = w.ledger.get().issued
-	before := w.history.all().newest()
-	r, release, err = w.history.take(t)
-	if r != before || err != nil {
-		w.stir()
-	}
-	return t, r, release, err
+	taken := takeInstant(w, siblings(w))
+	own := taken[w]
+	delete(taken, w)
+	taken.release()
+	return own.ticket, own.round, own.release, own.err
 }
 
 // keepConfirmers tells the cluster which copies confirm writes.
