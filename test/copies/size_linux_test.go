@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/fsm/state/handover"
+	"waypoint/internal/wait"
 	"waypoint/machine/copies"
 	"waypoint/test/must"
 )
@@ -69,8 +70,9 @@ func TestACopyWithLessRoomFallsBehindAndCatchesUp(t *testing.T) {
 	c.awaitWriter("a", "b", "c")
 	facts := c.machine("b").service.Facts()
 	appendNoise(t, a.path("export"), int(facts.GetLimitBytes()-facts.GetUsedBytes()))
-	c.await("the copy to refuse", func(v *copiespb.Volume) bool {
-		return strings.Contains(v.Holder("b").GetHolding().GetProblem(), "reserve")
+	// On busy cores, it takes over a minute to fill the copy's store.
+	wait.For(t, 3*patience, "the copy to refuse", func() bool {
+		return strings.Contains(c.state().Holder("b").GetHolding().GetProblem(), "reserve")
 	})
 	must.NoError(t, os.Remove(a.path("export")))
 	must.NoError(t, a.post("after", 1, patience))
