@@ -60,6 +60,9 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		history:    newHistory(files, v.GetGeneration(), stored, h.volume),
 	}
 	w.ledger.set(newLedger(v.GetConfirmers(), v.GetConfirmersVersion()))
+	// With a ledger that knows no copies yet, the writer would give up its confirmers.
+	wish := h.service.cluster.get()
+	w.note(func(l *ledger) { l.setCopies(otherHolders(v, wish.self), wish.isDown, time.Now()) })
 	// The first round marks the generation as begun on this machine's disk, before any app can write.
 	if !w.canTakeRounds() && stored.newest().generation < w.generation {
 		_, err := w.history.trouble()
