@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"waypoint/api/linkpb"
 	"waypoint/errs"
@@ -86,8 +87,10 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // A stream that is canceled, and not closed, cannot pass for a whole round.
+	defer cancel()                                    // A stream that is canceled, and not closed, cannot pass for a whole round.
+	connecting := time.AfterFunc(callTimeout, cancel) // The machine may return at another address.
 	stream, err := client.Receive(ctx)
+	connecting.Stop()
 	if err != nil {
 		return nil, errs.FromStatus(err)
 	}
