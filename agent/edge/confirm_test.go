@@ -28,6 +28,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/test/must"
 )
@@ -56,6 +57,20 @@ func TestOnlyAnswersToWritingMethodsWait(t *testing.T) {
 		if got := b.metrics(); !strings.Contains(got, want) {
 			t.Errorf("%s is missing in\n%s", want, got)
 		}
+	})
+}
+
+func TestAStoppingInstanceDoesNotWaitForCopies(t *testing.T) {
+	inBubble(t, says("saved"), func(t *testing.T, b *bubble) {
+		b.putVolume("data", nil)
+		v := b.send(http.MethodPost)
+		left, err := b.edge.DrainRequests(t.Context(), &nodepb.DrainRequest{DeploymentId: "d1", Stopping: true})
+		if left != 0 || err != nil {
+			t.Errorf("%d requests are left: %v", left, err)
+		}
+		b.has(v, nothing)
+		b.asked("data 1 on a") <- nil
+		b.has(v, saved)
 	})
 }
 

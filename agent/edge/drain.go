@@ -73,7 +73,7 @@ func (e *Edge) awaitClients(ctx context.Context) {
 
 // release counts a request as no longer in flight at a backend.
 func (e *Edge) release(b *backend) {
-	if b.requests.Add(-1) == 0 {
+	if b.requests.Add(-1) <= b.answered.Load() {
 		e.idle.notify()
 	}
 }
@@ -98,6 +98,10 @@ func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uin
 		woken := e.idle.next()
 		left := e.requests(req)
 		if left == 0 {
+			// Servers such as Apache do not end while a connection is open.
+			for _, b := range e.drainedBackends(req) {
+				b.conns.closeIdle()
+			}
 			return 0, nil
 		}
 		select {
@@ -122,13 +126,25 @@ func (e *Edge) markStopping(instanceID string) {
 
 // requests counts the requests at an instance, or at all instances of a deployment.
 func (e *Edge) requests(req *nodepb.DrainRequest) (n uint32) {
+	for _, b := range e.drainedBackends(req) {
+		open := b.requests.Load()
+		if req.GetStopping() {
+			open -= b.answered.Load()
+		}
+		n += uint32(max(open, 0))
+	}
+	return n
+}
+
+// drainedBackends returns the backends of the instances that req names.
+func (e *Edge) drainedBackends(req *nodepb.DrainRequest) (drained []*backend) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, b := range e.backends {
 		instance := b.instance.Load()
 		if instance.GetId() == req.GetInstanceId() || instance.GetDeploymentId() == req.GetDeploymentId() {
-			n += uint32(b.requests.Load())
+			drained = append(drained, b)
 		}
 	}
-	return n
+	return drained
 }

@@ -230,6 +230,22 @@ func TestDrainWaitsForRequests(t *testing.T) {
 	}
 }
 
+func TestDrainClosesIdleConnections(t *testing.T) {
+	c := newCluster(t, nil)
+	c.deploy("d1", nil)
+	c.start("i1", "d1", says("one"))
+	c.release("d1")
+	c.get("http://web.localhost/")
+	ask := &nodepb.DrainRequest{InstanceId: "i1", Stopping: true}
+	if left, err := c.edge.DrainRequests(t.Context(), ask); left != 0 || err != nil {
+		t.Fatalf("%d requests are left: %v", left, err)
+	}
+	if conn, _ := c.edge.drainedBackends(ask)[0].conns.take(); conn != nil {
+		conn.Close()
+		t.Error("a connection to the stopping instance is still open")
+	}
+}
+
 func TestStoppingInstancesGetNoNewRequests(t *testing.T) {
 	c := newCluster(t, nil)
 	c.deploy("d1", nil)

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -48,14 +49,20 @@ func (x *exchange) hold(out *http.Request, response *http.Response) (*http.Respo
 		return response, nil
 	}
 	held := response
+	isWhole := response.Body == http.NoBody
 	if response.StatusCode != http.StatusSwitchingProtocols && response.Body != http.NoBody {
 		body := newHeldBody(x, out, response)
 		held = &body.held
 		if needsCopies {
 			body.readAhead()
 		}
+		isWhole = body.safe
 	}
-	if err := x.confirm(out.Context()); err != nil {
+	confirm := x.confirm
+	if isWhole {
+		confirm = x.confirmWhole
+	}
+	if err := confirm(out.Context()); err != nil {
 		held.Body.Close()
 		return nil, err
 	}
@@ -63,6 +70,15 @@ func (x *exchange) hold(out *http.Request, response *http.Response) (*http.Respo
 		held.Body = x.holdSocket(out.Context(), app)
 	}
 	return held, nil
+}
+
+// confirmWhole is confirm for an answer that the app has ended. The instance may stop meanwhile, because during a move
+// nobody confirms the answer until it has.
+func (x *exchange) confirmWhole(ctx context.Context) error {
+	x.backend.answered.Add(1)
+	defer x.backend.answered.Add(-1)
+	x.edge.idle.notify()
+	return x.confirm(ctx)
 }
 
 // heldBody is the body of an answer whose end waits for copies. Only the goroutine of the request uses it.
@@ -143,7 +159,7 @@ func (b *heldBody) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if !b.safe {
-		if err := b.x.confirm(b.request.Context()); err != nil {
+		if err := b.x.confirmWhole(b.request.Context()); err != nil {
 			resetIfHTTP10(b.request)
 			return 0, err
 		}
