@@ -147,7 +147,8 @@ func (s *Service) Resize(ctx context.Context, replicas int) error {
 			RequireVolumes(spec)
 		}
 	}
-	pause := backoff.New(50*time.Millisecond, 500*time.Millisecond)
+	// Visitors may be waiting for the next version, and the swarm has no events for tasks.
+	pause := backoff.New(50*time.Millisecond, 100*time.Millisecond)
 	var askedAt time.Time
 	mustAsk := true
 	for {

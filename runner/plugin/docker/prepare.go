@@ -2,7 +2,9 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -13,14 +15,17 @@ import (
 	"waypoint/internal/backoff"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 	"waypoint/runner/plugin/registry"
 )
 
 const (
 	// labelPull is on a service that only makes the machines pull an image. Its value names the app.
 	labelPull = "waypoint.pull"
-	// pullLimit is how long Prepare waits for these machines.
+	// pullLimit is how long a job waits for these machines.
 	pullLimit = 5 * time.Minute
+	// assignLimit is how long the swarm may take to choose them.
+	assignLimit = 10 * time.Second
 )
 
 // Prepare implements plugin.Preparer.
@@ -47,9 +52,7 @@ func (Platform) Prepare(ctx context.Context, req *plugin.DeployRequest) (*plugin
 	if err != nil || shared.offline {
 		return nil, err
 	}
-	if err := pullEverywhere(ctx, e, req, shared.Artifact); err != nil {
-		fmt.Fprintf(req.Output, "Warning: some machines may pull the image only when the app starts: %v\n", err)
-	}
+	warnOfPull(req, pullOn(ctx, e, req, shared.Artifact, nil))
 	if req.Entrypoint.Binary == nil || shared.Artifact == req.Artifact {
 		return nil, ctx.Err()
 	}
@@ -58,8 +61,35 @@ func (Platform) Prepare(ctx context.Context, req *plugin.DeployRequest) (*plugin
 	return shared.Artifact, ctx.Err()
 }
 
-// pullEverywhere makes the machines of the swarm pull an image, through a global service whose command cannot start.
-func pullEverywhere(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, a *plugin.Artifact) error {
+// pullAhead brings the image to the machine of a new service if another version must stop for that service. Otherwise
+// visitors would wait for the pull.
+func (s service) pullAhead(ctx context.Context, req *plugin.DeployRequest, image swarmImage) error {
+	if image.offline || req.Prepared != nil {
+		return nil
+	}
+	rivals, err := excludedRivals(ctx, s.Engine, exclusiveLabels(s.Spec.Labels, s.Mounts()), io.Discard)
+	if err != nil || len(rivals) == 0 {
+		return err
+	}
+	// The service's constraints need the labels of all its volumes.
+	if _, err := storage.FollowCopies(ctx, s.Service, s.copies); err != nil {
+		return err
+	}
+	warnOfPull(req, pullOn(ctx, s.Engine, req, image.Artifact, s.Spec.TaskTemplate.Placement.Constraints))
+	return ctx.Err()
+}
+
+func warnOfPull(req *plugin.DeployRequest, err error) {
+	if err != nil {
+		fmt.Fprintf(req.Output, "Warning: some machines may pull the image only when the app starts: %v\n", err)
+	}
+}
+
+// pullOn makes the machines that meet the constraints pull an image, through a global service whose command cannot
+// start.
+func pullOn(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, a *plugin.Artifact, constraints []string,
+) error {
 	name, err := engine.ImageName(a)
 	if err != nil {
 		return err
@@ -74,6 +104,7 @@ func pullEverywhere(ctx context.Context, e *engine.Engine, req *plugin.DeployReq
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{Image: name, Command: []string{"/dev/null"}},
 			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone},
+			Placement:     &swarm.Placement{Constraints: constraints},
 		},
 	}
 	defer removePulls(context.WithoutCancel(ctx), e, req.App)
@@ -86,10 +117,14 @@ func pullEverywhere(ctx context.Context, e *engine.Engine, req *plugin.DeployReq
 	defer cancel()
 	// The swarm gives up the task of a machine that goes down, but never hears of its end.
 	isPulling := func(t swarm.Task) bool { return t.DesiredState == swarm.TaskStateRunning && !engine.TaskEnded(&t) }
+	began := time.Now()
 	for pause := backoff.New(100*time.Millisecond, time.Second); pause.Wait(limited) == nil; {
 		tasks, err := s.Tasks(limited)
 		if err != nil || (len(tasks) > 0 && !slices.ContainsFunc(tasks, isPulling)) {
 			return err
+		}
+		if len(tasks) == 0 && time.Since(began) > assignLimit {
+			return errors.New("the swarm has found no machine for the app")
 		}
 	}
 	return limited.Err()
@@ -99,7 +134,7 @@ func pullLabels(app plugin.App) map[string]string {
 	return map[string]string{labelPull: app.Project + "/" + app.Workspace + "/" + app.Name}
 }
 
-// removePulls removes an app's services of pullEverywhere, also those of lost runners. They run nothing, so a failure
+// removePulls removes an app's services of pullOn, also those of lost runners. They run nothing, so a failure
 // is left to the next call.
 func removePulls(ctx context.Context, e *engine.Engine, app plugin.App) {
 	left, _ := e.Services(ctx, pullLabels(app))
