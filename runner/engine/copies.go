@@ -243,6 +243,22 @@ func (s *Service) GivenUp(tasks []swarm.Task) bool {
 	return abandoned && wanted < s.Replicas()
 }
 
+// FailedElsewhere reports whether each instance of the service has only a replacement that has failed on another node
+// before it was due to start. The swarm then waits for the rest of RestartDelay, and for all of it again.
+func FailedElsewhere(s *Service, tasks []swarm.Task, node string) bool {
+	failed := 0
+	for _, t := range tasks {
+		isWaiting := t.DesiredState == swarm.TaskStateReady
+		switch {
+		case isWaiting && TaskEnded(&t) && t.NodeID != node:
+			failed++
+		case isWaiting, t.DesiredState == swarm.TaskStateRunning:
+			return false
+		}
+	}
+	return failed > 0 && failed == s.Replicas()
+}
+
 // Revive makes the swarm replace all tasks of the service at once, whatever their restart policy is. It leaves the
 // number of replicas alone, so it cannot start a service that another job has stopped meanwhile.
 func (s *Service) Revive(ctx context.Context) error {

@@ -20,8 +20,8 @@ import (
 const (
 	// placeLimit is how long a placement waits for the apps. Afterward requests go to whichever of them are ready.
 	placeLimit = 45 * time.Second
-	// placeInterval is the pause between two looks at the volumes and their apps.
-	placeInterval = 250 * time.Millisecond
+	// placeInterval is the pause between two looks at the volumes and their apps. The swarm has no events for tasks.
+	placeInterval = 100 * time.Millisecond
 )
 
 // SettledFunc reports whether there is no more reason to wait for a deployment whose tasks run on a machine: its
@@ -158,9 +158,10 @@ func (p *placement) start(ctx context.Context, s *engine.Service) (ready bool, e
 			return hasEndedOn(tasks, node.ID, s.Spec.TaskTemplate.ForceUpdate), nil
 		}
 		fmt.Fprintf(p.Output, "start %s again, which its restart policy has left stopped\n", describeService(s))
-		err := s.Revive(ctx)
-		p.revived[s.ID] = err == nil
-		return false, err
+		return false, p.revive(ctx, s)
+	}
+	if !p.revived[s.ID] && engine.FailedElsewhere(s, tasks, node.ID) {
+		return false, p.revive(ctx, s)
 	}
 	running := 0
 	for _, t := range tasks {
@@ -177,6 +178,12 @@ func (p *placement) start(ctx context.Context, s *engine.Service) (ready bool, e
 		fmt.Fprintf(p.Output, "%s runs on %s\n", describeService(s), node.Description.Hostname)
 	}
 	return ready, err
+}
+
+func (p *placement) revive(ctx context.Context, s *engine.Service) error {
+	err := s.Revive(ctx)
+	p.revived[s.ID] = err == nil
+	return err
 }
 
 // hasEndedOn reports whether a task from after a service's last forced update has ended on a node.
