@@ -13,22 +13,47 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/link"
+	"waypoint/internal/task"
 )
 
 // lookAfterCopies registers the task that hands volumes with copies over while this node leads.
 func (a *Agent) lookAfterCopies(store *state.Store) {
 	a.whileLeader("copies", func(ctx context.Context, term leader.Term) error {
-		pool := link.NewPool(a.cluster.Identity.Certificate)
+		newPool := func() *link.Pool { return link.NewPool(a.cluster.Identity.Certificate) }
+		pool := newPool()
 		defer pool.Close()
 		task := copies.Task{
 			Store:   store,
 			Silence: func(id string) time.Duration { return a.cluster.Consensus.Replica.Silence(id, time.Now()) },
-			Answers: func(ctx context.Context, m *machinepb.Machine) bool { return machineAnswers(ctx, pool, m) },
+			Answers: asker{pool, newPool}.answers,
 			Now:     a.cluster.Consensus.Clock.Now,
 			Logger:  a.logger.Named("copies"),
 		}
 		return task.Run(ctx, term)
 	})
+}
+
+// asker asks machine services for a sign of life.
+type asker struct {
+	pool    *link.Pool
+	newPool func() *link.Pool
+}
+
+// answers also tries a new connection to a machine that is down. After 5 s of lost packets, TCP may wait for seconds
+// more before it repeats them on the old one.
+func (a asker) answers(ctx context.Context, m *machinepb.Machine) bool {
+	var onNew bool
+	var asking task.WaitGroup
+	if m.GetDownSince() != nil {
+		asking.Go(func() {
+			pool := a.newPool()
+			defer pool.Close()
+			onNew = machineAnswers(ctx, pool, m)
+		})
+	}
+	onOld := machineAnswers(ctx, a.pool, m)
+	asking.Wait()
+	return onOld || onNew
 }
 
 // machineAnswers reports whether a machine service refuses a call that names no volume, and so shows that it runs.

@@ -20,7 +20,7 @@ const (
 	// silenceLimit is how long a server may send nothing, not even a heartbeat, before the service asks another one.
 	// It is for a server that hangs, and must end before a takeover begins. The client notices a machine that is off
 	// after protocol.ProbeTimeout.
-	silenceLimit = 10 * time.Second
+	silenceLimit = 7 * time.Second
 	// hastyLimit and hastyPause pace a writer of volumes that has lost the cluster. It may have been deposed, and its
 	// own server answers last when the network returns. Every few tries it is patient, in case the servers are slow.
 	hastyLimit = time.Second

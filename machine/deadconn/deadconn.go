@@ -45,7 +45,7 @@ type Timing struct {
 	Idle, Probe time.Duration
 }
 
-// DefaultTiming returns a timing with which dead connections end at about the time of a takeover.
+// DefaultTiming returns a timing with which dead connections end soon after a takeover.
 func DefaultTiming() Timing {
 	return Timing{
 		Interval: 2 * time.Second,

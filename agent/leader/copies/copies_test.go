@@ -71,14 +71,14 @@ func TestNoMachineIsAskedWithoutVolumes(t *testing.T) {
 	})
 }
 
-func TestATakeoverBegins15SecondsAfterTheLastSignOfLife(t *testing.T) {
+func TestATakeoverBegins7SecondsAfterTheLastSignOfLife(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.id, _ = rpctest.Copies(c.Fixture)
 		c.elect()
 		c.after(2*time.Minute, 1)
 		c.aOff.Store(true)
-		c.after(13*time.Second, 1)
-		c.after(2500*time.Millisecond, 2)
+		c.after(6*time.Second, 1)
+		c.after(1500*time.Millisecond, 2)
 
 		for _, name := range []string{"b", "c"} {
 			rpctest.Hold(c.Fixture, c.id, name, &copiespb.Holding{Generation: 2, Round: &copiespb.Round{Generation: 1}})
@@ -103,13 +103,27 @@ func TestATakeoverBegins15SecondsAfterTheLastSignOfLife(t *testing.T) {
 	})
 }
 
+func TestAMachineThatIsFrozenFor5SecondsKeepsItsVolumes(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		c.id, _ = rpctest.Copies(c.Fixture)
+		c.elect()
+		for offset := range 20 {
+			c.after(time.Minute+time.Duration(offset)*50*time.Millisecond, 1)
+			c.aOff.Store(true)
+			c.after(5*time.Second, 1)
+			c.aOff.Store(false)
+		}
+		c.after(time.Minute, 1)
+	})
+}
+
 func TestANewLeaderCountsFromItsElection(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.id, _ = rpctest.Copies(c.Fixture)
 		c.after(time.Hour, 1)
 		c.aOff.Store(true)
 		c.elect()
-		c.after(14*time.Second, 1)
+		c.after(6*time.Second, 1)
 		c.after(1500*time.Millisecond, 2)
 	})
 }

@@ -18,12 +18,13 @@ const (
 	// lookInterval is the pause between two looks at the machines.
 	lookInterval = 250 * time.Millisecond
 	// askAfter is how long a machine may be silent before its machine service is asked.
-	askAfter = time.Second
+	askAfter = 500 * time.Millisecond
 	// askTimeout is how long that answer may take.
 	askTimeout = 750 * time.Millisecond
-	// A machine is down after downAfter without a sign of life, and lost after lostAfter.
+	// A machine is down after downAfter without a sign of life, and lost after lostAfter. One that was frozen for 5 s
+	// is asked once more before that.
 	downAfter = 3 * time.Second
-	lostAfter = 15 * time.Second
+	lostAfter = 7 * time.Second
 	// bootGrace is how long a machine may take longer than the others to boot, after all of them were off.
 	bootGrace = 45 * time.Second
 )

@@ -12,7 +12,7 @@ import (
 // These are the rough lengths of pauses after a power loss. An app that starts slowly adds its own time.
 const (
 	restartSeconds  = 30
-	takeoverSeconds = 30
+	takeoverSeconds = 30 // The machine may lead the swarm.
 	failoverSeconds = 10
 )
 
