@@ -228,6 +228,7 @@ WRITING ?= 1h
 .PHONY: bench-volume
 bench-volume: prepare-hosts setup-faults
 	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts
 	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
 		-writing=$(WRITING)
 
