@@ -130,6 +130,11 @@ func wantPause(l *Lab, bar time.Duration, event func()) *site {
 	var own time.Duration
 	at := map[string]time.Time{}
 	for _, s := range stepsOfTimed(l) {
+		// The next writer confirms the old instance's last answers before the app is back.
+		isAway := at["ended"].After(at["listening"])
+		if isAway && s.at.After(to) {
+			to = s.at
+		}
 		if s.at.Before(from.Add(-time.Second)) || s.at.After(to) {
 			continue
 		}
@@ -141,7 +146,7 @@ func wantPause(l *Lab, bar time.Duration, event func()) *site {
 			own += at[last].Sub(at[first])
 		}
 	}
-	if !at["started"].IsZero() && at["started"].Before(at["ended"]) {
+	if at["started"].Before(at["ended"]) {
 		l.t.Error("the next instance has not started after the end of the old one")
 	}
 	pause := to.Sub(from)
