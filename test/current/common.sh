@@ -9,6 +9,7 @@ fail() {
 }
 
 # mirror [LABEL] prints the address of the mirror that this machine uses for Debian, or for Debian-Security.
+# shellcheck disable=SC2120 # test/kernel/setup passes a label.
 mirror() {
 	local found
 	# shellcheck disable=SC2016 # apt expands it
