@@ -1,4 +1,4 @@
-//go:build faults
+//go:build faults && bench
 
 package copies
 
@@ -22,7 +22,7 @@ import (
 	"waypoint/test/must"
 )
 
-// The measurements in this file are a part of "make bench-volume". Each fails if it misses its bar.
+// The measurements in this file are "make bench-volume-rounds". Each fails if it misses its bar.
 
 var span = flag.Duration("span", 30*time.Second, "how long bytes are counted; waits are measured for a tenth of that")
 

@@ -1,4 +1,4 @@
-//go:build hosts
+//go:build hosts && bench
 
 package hosts
 
@@ -19,8 +19,6 @@ const (
 	deploymentBar = 3 * time.Second
 	moveBar       = 5 * time.Second
 	takeoverBar   = 12 * time.Second
-	// swarmElection is added if the lost machine has led the swarm. Docker has no setting that shortens it.
-	swarmElection = 20 * time.Second
 )
 
 // timedApache runs Apache, and leaves a file in the volume at each step of its life.
@@ -58,7 +56,7 @@ func testPauses(l *Lab) {
 		pauseOfTakeover(l, raftLeader(l), takeoverBar)
 	})
 	subtest(l, "takeover from the leader of the swarm", func(l *Lab) {
-		pauseOfTakeover(l, swarmLeader(l), takeoverBar+swarmElection)
+		pauseOfTakeover(l, swarmLeader(l), takeoverBar)
 	})
 }
 
