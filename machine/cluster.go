@@ -25,7 +25,7 @@ const (
 	// own server answers last when the network returns. Every few tries it is patient, in case the servers are slow.
 	hastyLimit = time.Second
 	hastyPause = 300 * time.Millisecond
-	hastyTries = 8
+	hastyTries = 10
 	// reportInterval is the longest time between two reports.
 	reportInterval = time.Minute
 
