@@ -158,7 +158,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,bench,pprof
+lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
@@ -233,11 +233,11 @@ bench-volume: prepare-hosts setup-faults
 
 .PHONY: bench-volume-rounds
 bench-volume-rounds: setup-test
-	go test -vet=off -count=1 -v -timeout=30m -tags=faults,bench -run='^TestCostOf' ./test/copies
+	go test -vet=off -count=1 -v -timeout=30m -tags=faults -run='^TestCostOf' ./test/copies -bars
 
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts,bench -run='^TestPausesOfVolumes$$' ./test/hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars
 
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors

@@ -1,4 +1,4 @@
-//go:build faults && bench
+//go:build faults
 
 package copies
 
@@ -22,7 +22,9 @@ import (
 	"waypoint/test/must"
 )
 
-// The measurements in this file are "make bench-volume-rounds". Each fails if it misses its bar.
+// The measurements in this file are "make bench-volume-rounds".
+
+var bars = flag.Bool("bars", false, "fail if a figure misses its bar, and not only if a write fails")
 
 var span = flag.Duration("span", 30*time.Second, "how long bytes are counted; waits are measured for a tenth of that")
 
@@ -119,10 +121,10 @@ func testCostOfARow(t *testing.T, otherFiles int) {
 		wait.For(t, patience, "the files on "+m.name, func() bool { return m.has("last", "last") })
 	}
 	unconfirmed := func() error { return errors.Join(rows.insert(), task.Sleep(t.Context(), time.Second)) }
-	if c.costOf("one a second that nobody waits for", unconfirmed) > 500 {
+	if c.costOf("one a second that nobody waits for", unconfirmed) > 500 && *bars {
 		t.Error("the bar is 500 KiB")
 	}
-	if c.costOf("confirmed back to back", func() error { return errors.Join(rows.insert(), rows.confirm()) }) > 600 {
+	if c.costOf("confirmed back to back", func() error { return errors.Join(rows.insert(), rows.confirm()) }) > 600 && *bars {
 		t.Error("the bar is 600 KiB")
 	}
 }
@@ -172,7 +174,7 @@ func TestCostOfManyVolumes(t *testing.T) {
 	for _, count := range counts {
 		t.Logf("with %d busy volumes a write waits %v (the turns: %v)", count, median(waits[count]), waits[count])
 	}
-	if median(waits[30]) > 4*median(waits[1]) {
+	if median(waits[30]) > 4*median(waits[1]) && *bars {
 		t.Error("the bar for 30 volumes is 4 times the wait with one")
 	}
 }

@@ -1,8 +1,9 @@
-//go:build hosts && bench
+//go:build hosts
 
 package hosts
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
+
+var bars = flag.Bool("bars", false, "fail if a pause misses its bar, which needs quiet cores")
 
 // These are the longest pauses of writes, beside the app's own stop and start.
 const (
@@ -33,7 +36,7 @@ step listening
 wait $apache
 `
 
-// TestPausesOfVolumes measures for how long visitors of an app with a volume wait. It needs quiet cores.
+// TestPausesOfVolumes measures for how long visitors of an app with a volume wait.
 func TestPausesOfVolumes(t *testing.T) {
 	l := Start(t, Ready)
 	l.Init()
@@ -150,7 +153,7 @@ func wantPause(l *Lab, bar time.Duration, event func()) *site {
 	pause := to.Sub(from)
 	l.t.Logf("writes have paused for %.2f s from %s, which is %.2f s beside the app's stop and start",
 		pause.Seconds(), from.Format("15:04:05.000"), (pause - own).Seconds())
-	if pause-own > bar {
+	if pause-own > bar && *bars {
 		l.t.Errorf("the bar is %s", bar)
 	}
 	return app
