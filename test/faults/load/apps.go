@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"waypoint/test/faults/check"
@@ -169,14 +168,16 @@ func (a *Apps) stop(ctx context.Context) {
 		for _, ready := range a.await {
 			ready(ctx)
 		}
+		// Each entrypoint gets one SIGTERM. A second one would end its wait for the application's last output.
+		var stopping sync.WaitGroup
 		for _, one := range a.apps {
 			one.note(check.Stop, 0, "")
-			one.instance.Signal(syscall.SIGTERM)
+			stopping.Go(func() {
+				one.instance.Stop(endTime)
+				one.watch.Wait()
+			})
 		}
-		for _, one := range a.apps {
-			one.instance.Stop(endTime)
-			one.watch.Wait()
-		}
+		stopping.Wait()
 	})
 }
 
