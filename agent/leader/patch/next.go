@@ -64,7 +64,8 @@ func (s *step) takeNext(ctx context.Context) (obstacle string) {
 	case packages.GetUpdates() == 0 && !facts.GetRebootRequired() && r.GetFailure().GetMachine() != name:
 		r.UpToDate = append(r.UpToDate, name)
 	default:
-		if obstacle = s.obstacleToDrain(cluster, name); obstacle != "" {
+		obstacle = s.obstacleToDrain(cluster, name)
+		if obstacle != "" {
 			return obstacle
 		}
 		r.Stage = machinepb.PatchRound_STAGE_DRAINING
