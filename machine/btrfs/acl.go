@@ -1,6 +1,9 @@
 package btrfs
 
-import "slices"
+import (
+	"context"
+	"slices"
+)
 
 // A stream makes each new file in the top directory, and then moves it to its place. The file would inherit the default
 // ACL of the top directory on that way. So that directory has no default ACL until the stream ends.
@@ -9,11 +12,11 @@ import "slices"
 const defaultACLAttribute = "system.posix_acl_default"
 
 // suspendTopACL removes the default ACL that the new snapshot has from its parent.
-func (in *reception) suspendTopACL() error {
+func (in *reception) suspendTopACL(ctx context.Context) error {
 	if in.topACL == nil {
 		return nil
 	}
-	return in.write(topACLCommand(cmdRemoveXattr))
+	return in.write(ctx, topACLCommand(cmdRemoveXattr))
 }
 
 // deferTopACL takes a command that sets or removes an attribute, and reports whether it keeps that for the end.
@@ -25,11 +28,11 @@ func (in *reception) deferTopACL(c command) bool {
 	return true
 }
 
-func (in *reception) restoreTopACL() error {
+func (in *reception) restoreTopACL(ctx context.Context) error {
 	if in.topACL == nil {
 		return nil
 	}
-	return in.write(topACLCommand(cmdSetXattr).with(attrXattrData, in.topACL))
+	return in.write(ctx, topACLCommand(cmdSetXattr).with(attrXattrData, in.topACL))
 }
 
 func topACLCommand(kind uint16) command {

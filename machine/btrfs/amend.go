@@ -12,8 +12,9 @@ import (
 
 // amender passes on the kernel's stream for a snapshot, with corrections that it reads from that snapshot.
 type amender struct {
-	root          *os.Root // the snapshot
-	parent        uint64   // the ID of the parent, or 0
+	root          *os.Root   // the snapshot
+	parent        uint64     // the ID of the parent, or 0
+	identities    identities // of the snapshot and its parent
 	files         salvager
 	buffer        []byte // for the data of one command
 	withoutClones bool
@@ -45,7 +46,7 @@ func (a *amender) pass(ctx context.Context, c command) error {
 	case c.kind == cmdUpdateExtent:
 		return a.replaceByData(ctx, c)
 	}
-	return a.out.write(c)
+	return a.out.write(a.identities.translate(c))
 }
 
 func (a *amender) restoreMode(ctx context.Context, path string) error {

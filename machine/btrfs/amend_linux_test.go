@@ -45,11 +45,16 @@ func TestNewFilesDoNotInheritTheTopDirectorysACL(t *testing.T) {
 
 func TestAnotherOwnerKeepsSetuidAndSetgid(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	eachWay(t, testAnotherOwner)
+}
+
+func testAnotherOwner(_ *testing.T, p *pair) {
 	// The files are older than their directory, so the stream renames that after it has changed them.
 	p.shell("touch user group cleared; chmod 4711 user cleared; chmod 2750 group; mkdir bin; mv user group cleared bin; ln -s bin/user link")
 	p.round()
 	p.shell("chown -h 12:34 . link bin/*; chmod 4711 bin/user; chmod 2750 bin/group; mv bin sbin")
+	p.round()
+	p.shell("chown 56 sbin/*; chmod 4711 sbin/user; chmod 2750 sbin/group; chmod 1777 sbin")
 	p.round()
 }
 

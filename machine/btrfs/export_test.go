@@ -3,6 +3,8 @@ package btrfs
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"io"
 )
 
 // FlushesOne reports whether the store can flush a single subvolume.
@@ -13,6 +15,41 @@ func (s *Store) SyncTogether() { s.flushesOne = false }
 
 // PretendOldProgram makes the store act as if "btrfs receive" could not make holes.
 func (s *Store) PretendOldProgram() { s.punchesHoles = false }
+
+// UseOnlyProgram makes the store pass small streams to "btrfs receive" too, as release 0.3 does.
+func (s *Store) UseOnlyProgram() { s.maxHeld = 0 }
+
+// Transaction commits all changes, and returns the number of the last transaction.
+func (s *Store) Transaction() (uint64, error) { return commit(s.top) }
+
+// ForgedStreams returns streams that begin like a real one, and that each use path in another way. The regular file
+// "file" must exist.
+func ForgedStreams(real []byte, path string) (streams [][]byte) {
+	var first command
+	_ = readStream(bytes.NewReader(real), func(c command) error {
+		first = c.clone()
+		return io.EOF
+	})
+	at, number, time := attribute{attrPath, []byte(path)}, make([]byte, 8), make([]byte, 12)
+	nobody := binary.LittleEndian.AppendUint64(nil, 65534)
+	for _, c := range []command{
+		writeCommand(path, 0, []byte("lost")),
+		holeCommand(path, 0, blockSize),
+		{cmdTruncate, []attribute{at, {attrSize, number}}},
+		{cmdChmod, []attribute{at, {attrMode, number}}},
+		{cmdChown, []attribute{at, {attrOwner, nobody}, {attrGroup, nobody}}},
+		{cmdTimes, []attribute{at, {attrAccessTime, time}, {attrModifyTime, time}}},
+		{cmdMakeFile, []attribute{{attrPath, []byte(path + ".new")}}},
+		{cmdMakeDir, []attribute{{attrPath, []byte(path + ".new")}}},
+		{cmdRename, []attribute{at, {attrPathTo, []byte("stolen")}}},
+		{cmdRename, []attribute{{attrPath, []byte("file")}, {attrPathTo, []byte(path)}}},
+		{cmdLink, []attribute{{attrPath, []byte("stolen")}, {attrPathLink, []byte(path)}}},
+		{cmdUnlink, []attribute{at}},
+	} {
+		streams = append(streams, encode(first, c, command{kind: cmdEnd}))
+	}
+	return streams
+}
 
 // StreamThatWrites returns a stream that makes a symbolic link to target, and then writes to path.
 func StreamThatWrites(path, link, target string) []byte {

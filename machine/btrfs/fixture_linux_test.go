@@ -62,6 +62,16 @@ func newPair(t *testing.T) *pair {
 	return pairOf(t, open(t, btrfstest.New(t)), open(t, btrfstest.New(t)), "v")
 }
 
+// eachWay runs a test with a copy that applies small streams itself, and with one that leaves all to "btrfs receive".
+func eachWay(t *testing.T, test func(*testing.T, *pair)) {
+	t.Run("working copy", func(t *testing.T) { test(t, newPair(t)) })
+	t.Run("program", func(t *testing.T) {
+		store := open(t, btrfstest.New(t))
+		store.UseOnlyProgram()
+		test(t, pairOf(t, open(t, btrfstest.New(t)), store, "v"))
+	})
+}
+
 func pairOf(t *testing.T, writer, copy *btrfs.Store, id string) *pair {
 	p := &pair{t: t, writer: writer.Volume(id), copy: copy.Volume(id), generation: 1}
 	must.NoError(t, p.writer.MakeLive(1, ""))

@@ -183,23 +183,41 @@ func isReadOnly(file *os.File) bool {
 	return unix.Fstatfs(int(file.Fd()), &stat) == nil && stat.Flags&unix.ST_RDONLY != 0
 }
 
-// compress asks btrfs to compress the files that are made in a directory from now on.
-func compress(dir string) error {
-	return os.NewSyscallError("setxattr", unix.Setxattr(dir, compressionAttribute, []byte("zstd"), 0))
-}
-
-// defaultACL returns the default ACL of a directory, or nil if it has none.
-func defaultACL(dir string) ([]byte, error) {
-	size, err := unix.Getxattr(dir, defaultACLAttribute, nil)
-	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
+// getAttribute returns an extended attribute of a file, or nil if the file lacks it.
+func getAttribute(path, name string) ([]byte, error) {
+	size, err := unix.Getxattr(path, name, nil)
+	if isNoAttribute(err) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, os.NewSyscallError("getxattr", err)
 	}
-	acl := make([]byte, size)
-	_, err = unix.Getxattr(dir, defaultACLAttribute, acl)
-	return acl, os.NewSyscallError("getxattr", err)
+	value := make([]byte, size)
+	_, err = unix.Getxattr(path, name, value)
+	return value, os.NewSyscallError("getxattr", err)
+}
+
+func setAttribute(path, name string, value []byte) error {
+	return os.NewSyscallError("setxattr", unix.Setxattr(path, name, value, 0))
+}
+
+// removeAttribute removes an extended attribute of a file. Either may be missing.
+func removeAttribute(path, name string) error {
+	err := unix.Removexattr(path, name)
+	if isNoAttribute(err) || errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	return os.NewSyscallError("removexattr", err)
+}
+
+// isNoAttribute also knows the errors for a name that no attribute can have.
+func isNoAttribute(err error) bool {
+	return errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ERANGE)
+}
+
+// makeHole makes a part of a file read as zeros, and leaves the file's size as it is.
+func makeHole(file *os.File, offset, size int64) error {
+	return os.NewSyscallError("fallocate", unix.Fallocate(int(file.Fd()), punchHole, offset, size))
 }
 
 // disksOf returns the directory in which the kernel lists the block devices of a file system.

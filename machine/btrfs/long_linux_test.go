@@ -186,8 +186,16 @@ func TestAnIdleStoreGrowsUnderAFastWriter(t *testing.T) {
 func TestManyRandomChangesArrive(t *testing.T) {
 	for range 10 {
 		seed := rand.Uint64()
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { changeRandomly(newPair(t), seed, 50) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			eachWay(t, func(_ *testing.T, p *pair) { changeRandomly(p, seed, 50) })
+		})
 	}
+}
+
+func TestManyChangesDuringRoundsArrive(t *testing.T) {
+	seed := rand.Uint64()
+	t.Log("the seed is", seed)
+	eachWay(t, func(_ *testing.T, p *pair) { changeDuringRounds(p, seed, 500) })
 }
 
 // Changed and Snapshot must see a write that has returned, also while the kernel is busy with earlier ones.

@@ -25,7 +25,10 @@ func checkOperatorsDir(Config) error                       { return Supported() 
 func flushOnCommit(Config) error                           { return Supported() }
 func unmount(string) error                                 { return Supported() }
 func disksOf(*os.File) (string, error)                     { return "", Supported() }
-func defaultACL(string) ([]byte, error)                    { return nil, Supported() }
+func getAttribute(_, _ string) ([]byte, error)             { return nil, Supported() }
+func setAttribute(_, _ string, _ []byte) error             { return Supported() }
+func removeAttribute(_, _ string) error                    { return Supported() }
+func makeHole(_ *os.File, _, _ int64) error                { return Supported() }
 func createSubvolume(*os.File, string) error               { return Supported() }
 func destroySubvolume(*os.File, string) error              { return Supported() }
 func createSnapshot(_, _ *os.File, _ string, _ bool) error { return Supported() }
@@ -40,7 +43,6 @@ func watchWrites(*os.File) (*os.File, error)               { return nil, Support
 func awaitEvent(*os.File, time.Duration) (bool, error)     { return false, Supported() }
 func assignedBytes(*os.File) uint64                        { return 0 }
 func isReadOnly(*os.File) bool                             { return false }
-func compress(string) error                                { return Supported() }
 func sendPipe() (r, w *os.File, err error)                 { return nil, nil, Supported() }
 func sendSnapshot(*os.File, uint64, bool, *os.File) error  { return Supported() }
 func nextData(_ *os.File, _, _ uint64) (uint64, error)     { return 0, Supported() }

@@ -57,11 +57,7 @@ func (v *Volume) Pin(source string) (*Pin, error) {
 }
 
 // Close deletes the pin, unless it was kept.
-func (p *Pin) Close() {
-	if err := p.volume.store.remove(p.path); err != nil {
-		p.volume.store.cfg.Logger.Warn("unfinished work stays until the next start", "error", err)
-	}
-}
+func (p *Pin) Close() { p.volume.store.discard(p.path) }
 
 // KeptPath returns where Pin.Keep puts a pin. Only Remove deletes that subvolume.
 func (v *Volume) KeptPath() string { return filepath.Join(v.Dir(), "differing") }

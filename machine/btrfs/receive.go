@@ -1,20 +1,14 @@
 package btrfs
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 
 	"waypoint/errs"
-	"waypoint/internal/headtail"
 )
 
 const (
@@ -23,8 +17,8 @@ const (
 	// a small round, which may delete files, always gets its chance.
 	receiveReserve = 32 * mib
 	receiveCheck   = 8 * mib
-	// maxComplaint bounds what is kept of the output of "btrfs receive".
-	maxComplaint = 800
+	// maxHeld is the size of the largest stream that is held in memory, and applied to the volume's working copy.
+	maxHeld = 4 * mib
 )
 
 // Receive makes the snapshot name from what Send wrote, and returns when it is durable. After an error or a power cut,
@@ -40,80 +34,59 @@ func (v *Volume) Receive(ctx context.Context, name string, r io.Reader) error {
 	if err := v.prepare(); err != nil {
 		return err
 	}
-	in := &reception{volume: v, name: name, unfinished: unfinishedName()}
-	defer in.cleanUp()
-	if err := in.run(ctx, r); err != nil {
+	if err := newReception(v, name).run(ctx, r); err != nil {
 		return fmt.Errorf("receive the snapshot %s: %w", name, err)
 	}
 	return nil
 }
 
-// reception checks a stream, and passes it to "btrfs receive".
-//
-// That program trusts its input, takes a stream that is cut off for a whole one, and does not sync. So it runs in a
-// chroot and writes to a subvolume of unfinished work, and the result is a snapshot of that subvolume.
+// reception checks a stream. It applies a small difference with only ordinary commands to the volume's working copy, and
+// passes every other stream to "btrfs receive".
 type reception struct {
-	volume     *Volume
-	name       string
-	unfinished string // the name of the subvolume that the program makes
-	standIn    string // the path of the stand-in for the parent, if there is one
+	volume  *Volume
+	name    string
+	program *receiveProgram
 
-	out              *streamWriter
-	hasBegun         bool
-	isRepeated       bool // whether the volume has the snapshot already
-	identity, parent uuid
-	unchecked        uint64 // the bytes since the store's room was checked
-	topACL           []byte // the default ACL that the top directory gets at the end, or nil
+	hasBegun   bool
+	isRepeated bool // whether the volume has the snapshot already
+	identity   uuid
+	parent     *namedSnapshot // nil if the stream has all files
+	topACL     []byte         // the default ACL that the top directory gets at the end, or nil
 
-	openPath   string // the path under which the program has opened a file for writing
-	hasRenamed bool   // whether that path may lead to another file by now
+	held      []command // the stream so far, until the program starts
+	unchecked uint64    // the bytes since the store's room was checked
+}
+
+func newReception(v *Volume, name string) *reception {
+	return &reception{volume: v, name: name, program: &receiveProgram{volume: v, unfinished: unfinishedName()}}
 }
 
 func (in *reception) run(ctx context.Context, r io.Reader) error {
-	// With -m, the program keeps no descriptor of a directory outside of its chroot.
-	dir := in.volume.snapshots()
-	program := exec.CommandContext(ctx, in.volume.store.receiver,
-		"--quiet", "receive", "-e", "--chroot", "-m", dir, dir)
-	output := headtail.New(maxComplaint)
-	program.Stderr = output
-	input, err := program.StdinPipe()
-	if err != nil {
-		return err
+	defer in.program.cleanUp()
+	err := readStream(r, func(c command) error { return in.pass(ctx, c) })
+	if err == nil && in.held != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		refusal := in.volume.applyToWorkingCopy(in.parent, in.held, in.name, in.identity)
+		if refusal == nil {
+			return nil
+		}
+		in.volume.store.cfg.Logger.Debug(`leaving a stream to "btrfs receive"`, "reason", refusal)
+		err = in.startProgram(ctx)
 	}
-	if err := program.Start(); err != nil {
-		return err
-	}
-	in.out = newStreamWriter(input)
-	err = readStream(r, in.pass)
-	if err != nil || in.isRepeated {
-		// If its input were closed instead, the program would mark what it has as received.
-		_ = program.Process.Kill()
-	}
-	exit := program.Wait()
-	hasFailed := errors.Is(err, syscall.EPIPE) || err == nil && exit != nil
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case in.isRepeated:
-		return err
-	case hasFailed:
-		in.volume.store.makeRoomForMetadata()
-		return fmt.Errorf("btrfs receive: %s", cmp.Or(complaint(output), errors.Join(exit, err).Error()))
-	case err != nil:
-		return err
-	}
-	return in.volume.store.snapshot(in.volume.SnapshotPath(in.unfinished), in.volume.SnapshotPath(in.name), true)
+	return in.program.finish(ctx, in.name, err)
 }
 
 // pass checks a command and passes it on.
-func (in *reception) pass(c command) error {
+func (in *reception) pass(ctx context.Context, c command) error {
 	begins := c.kind == cmdSubvolume || c.kind == cmdSnapshot
 	if begins == in.hasBegun {
 		return errDamaged("it must have exactly one snapshot")
 	}
 	if begins {
 		in.hasBegun = true
-		return in.begin(c)
+		return in.begin(ctx, c)
 	}
 	if in.isRepeated {
 		return nil
@@ -133,30 +106,35 @@ func (in *reception) pass(c command) error {
 			return nil
 		}
 	case cmdEnd:
-		if err := in.restoreTopACL(); err != nil {
+		if err := in.restoreTopACL(ctx); err != nil {
 			return err
 		}
 	case cmdClone:
 		source := c.uuid(attrCloneUUID)
-		if source != in.identity && source != in.parent {
+		isOfParent := in.parent != nil && source == in.parent.identity()
+		if source != in.identity && !isOfParent {
 			return errDamaged("it takes data from another snapshot than its parent")
 		}
 	case cmdFallocate:
-		return in.passHole(c)
+		if c.number(attrFallocateMode) != punchHole {
+			return errDamaged("it allocates space")
+		}
+		if !in.volume.store.punchesHoles {
+			return in.writeZeros(ctx, c.text(attrPath), c.number(attrOffset), c.number(attrSize))
+		}
 	case cmdUpdateExtent:
 		return errDamaged("it lacks the data of a file")
 	}
 	if c.kind > cmdFallocate {
 		return errDamaged("a command is unknown")
 	}
-	return in.write(c)
+	return in.write(ctx, c)
 }
 
 // begin passes on the first command, which names the snapshot and its parent.
-func (in *reception) begin(c command) error {
+func (in *reception) begin(ctx context.Context, c command) error {
 	in.identity = c.uuid(attrUUID)
-	in.parent = in.identity
-	existing, err := withDir(in.volume.SnapshotPath(in.name), describe)
+	existing, err := in.volume.describeSnapshot(in.name)
 	if err == nil {
 		in.isRepeated = existing.identity() == in.identity
 		if !in.isRepeated {
@@ -165,75 +143,85 @@ func (in *reception) begin(c command) error {
 		return nil
 	}
 	if c.kind == cmdSnapshot {
-		in.parent = c.uuid(attrCloneUUID)
-		if err := in.findParent(); err != nil {
+		if err := in.findParent(c.uuid(attrCloneUUID)); err != nil {
 			return err
 		}
 	}
-	if err := in.write(c.with(attrPath, []byte(in.unfinished))); err != nil {
+	if err := in.write(ctx, c); err != nil {
 		return err
 	}
-	return in.suspendTopACL()
+	return in.suspendTopACL(ctx)
 }
 
-// findParent makes sure that the program will find the parent among the volume's snapshots.
-func (in *reception) findParent() error {
+// findParent looks for the parent among the volume's snapshots.
+func (in *reception) findParent(identity uuid) error {
 	names, err := in.volume.Snapshots()
 	if err != nil {
 		return err
 	}
 	for _, name := range slices.Backward(names) {
-		path := in.volume.SnapshotPath(name)
-		candidate, err := withDir(path, describe)
-		if err != nil || candidate.identity() != in.parent {
-			continue
-		}
-		in.topACL, err = defaultACL(path)
-		if err != nil {
+		candidate, err := in.volume.describeSnapshot(name)
+		if err == nil && candidate.identity() == identity {
+			in.parent = &candidate
+			in.topACL, err = getAttribute(in.volume.SnapshotPath(name), defaultACLAttribute)
 			return err
 		}
-		if candidate.original == in.parent {
-			return nil
-		}
-		// This machine took the parent itself, when it was the writer. Older programs look for the data that files
-		// share with a parent only in received snapshots, so they get a stand-in that is marked as one.
-		in.standIn = in.volume.SnapshotPath(unfinishedName())
-		if err := in.volume.store.snapshot(path, in.standIn, false); err != nil {
-			return err
-		}
-		return inDir(in.standIn, func(dir *os.File) error { return setReceived(dir, in.parent) })
 	}
 	return errs.New(errs.NotFound, "this machine lacks the snapshot to which the stream is the difference")
 }
 
-// passHole passes on a command that makes a hole. An old program gets zeros instead.
-func (in *reception) passHole(c command) error {
-	if c.number(attrFallocateMode) != punchHole {
-		return errDamaged("it allocates space")
-	}
-	if in.volume.store.punchesHoles {
-		return in.write(c)
-	}
+// writeZeros stands in for the command that makes a hole, which an old program does not know.
+func (in *reception) writeZeros(ctx context.Context, path string, offset, size uint64) error {
 	zeros := make([]byte, maxData)
-	offset, size := c.number(attrOffset), c.number(attrSize)
 	for done := uint64(0); done < size; done += maxData {
-		piece := zeros[:min(size-done, maxData)]
-		if err := in.write(writeCommand(c.text(attrPath), offset+done, piece)); err != nil {
+		if err := in.write(ctx, writeCommand(path, offset+done, zeros[:min(size-done, maxData)])); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in *reception) write(c command) error {
-	in.unchecked += uint64(len(c.get(attrData))) + 256 // a guess at the metadata
+// write holds a command, or passes it to the program.
+func (in *reception) write(ctx context.Context, c command) error {
+	in.unchecked += roomFor(c)
+	if in.program.process == nil {
+		in.held = append(in.held, c.clone())
+		if isOrdinary(c) && in.unchecked <= in.volume.store.maxHeld {
+			return nil
+		}
+		return in.startProgram(ctx)
+	}
 	if in.unchecked >= receiveCheck {
 		in.unchecked = 0
 		if err := in.checkRoom(); err != nil {
 			return err
 		}
 	}
-	return in.out.write(in.reopening(c))
+	return in.program.write(c)
+}
+
+// roomFor guesses how many bytes a command takes, in memory and in the store.
+func roomFor(c command) uint64 {
+	room := uint64(256)
+	for _, a := range c.attributes {
+		room += uint64(len(a.value))
+	}
+	return room
+}
+
+// startProgram starts "btrfs receive", and passes it the commands that were held.
+func (in *reception) startProgram(ctx context.Context) error {
+	held := in.held
+	in.held = nil
+	if err := in.program.start(ctx, in.parent); err != nil {
+		return err
+	}
+	for _, c := range held {
+		if err := in.program.write(c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (in *reception) checkRoom() error {
@@ -247,39 +235,4 @@ func (in *reception) checkRoom() error {
 		return nil
 	}
 	return errs.New(errs.Exhausted, "the store in %s is full, apart from its reserve: make room on its disk", store.cfg.Dir)
-}
-
-// reopening returns a command for which the program opens the right file. The program keeps the file of the last write
-// open, and uses it for the next write to the same path, even if another file has got that path meanwhile. Another
-// spelling of the path makes it look again.
-func (in *reception) reopening(c command) command {
-	switch c.kind {
-	case cmdRename, cmdUnlink:
-		in.hasRenamed = true
-	case cmdWrite, cmdClone, cmdFallocate:
-		if in.hasRenamed && c.text(attrPath) == in.openPath {
-			c = c.with(attrPath, []byte("./"+in.openPath))
-		}
-		in.openPath = c.text(attrPath)
-		in.hasRenamed = false
-	}
-	return c
-}
-
-func (in *reception) cleanUp() {
-	store := in.volume.store
-	err := store.remove(in.volume.SnapshotPath(in.unfinished))
-	if in.standIn != "" {
-		err = errors.Join(err, store.remove(in.standIn))
-	}
-	if err != nil {
-		store.cfg.Logger.Warn("unfinished work stays until the next start", "error", err)
-	}
-}
-
-// complaint returns the program's errors as one line of valid UTF-8.
-func complaint(output *headtail.Buffer) string {
-	data, _ := output.Bytes(maxComplaint)
-	_, text, _ := strings.Cut(string(data), "ERROR: ")
-	return strings.ToValidUTF8(strings.Join(strings.Fields(text), " "), "?")
 }

@@ -21,14 +21,13 @@ func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err err
 	if err := v.prepare(); err != nil {
 		return err
 	}
-	in := &reception{volume: v, name: unfinishedName(), unfinished: unfinishedName()}
-	defer in.cleanUp()
+	in := newReception(v, unfinishedName())
 	fresh := v.SnapshotPath(in.name)
-	defer func() { err = errors.Join(err, v.store.remove(fresh), v.store.commit()) }()
+	defer func() { err = errors.Join(err, v.deleteSnapshot(in.name), v.store.commit()) }()
 	if err := in.run(ctx, r); err != nil {
 		return fmt.Errorf("receive the snapshot %s: %w", name, err)
 	}
-	if in.parent != in.identity {
+	if in.parent != nil {
 		return errDamaged("it must have all files")
 	}
 	err = v.store.withRoom(func() error {
@@ -39,6 +38,10 @@ func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err err
 		return err
 	})
 	if err != nil {
+		return err
+	}
+	v.replaceWorkingCopy(nil)
+	if err := v.forgetIdentity(name); err != nil {
 		return err
 	}
 	// Btrfs commits changes in their order, so no power cut can keep the deletions without the new name.

@@ -186,6 +186,7 @@ func TestAnOldProgramGetsZerosForHoles(t *testing.T) {
 	t.Parallel()
 	old := open(t, btrfstest.New(t))
 	old.PretendOldProgram()
+	old.UseOnlyProgram()
 	p := pairOf(t, open(t, btrfstest.New(t)), old, "v")
 	p.write("file", noise(mib))
 	p.round()
@@ -210,7 +211,7 @@ func TestARenamedTreeIsNotSentAgain(t *testing.T) {
 func TestRandomChangesArrive(t *testing.T) {
 	t.Parallel()
 	// With this seed, round 14 writes to two files that have the same path one after the other.
-	changeRandomly(newPair(t), 3474897542491948006, 15)
+	eachWay(t, func(_ *testing.T, p *pair) { changeRandomly(p, 3474897542491948006, 15) })
 }
 
 func changeRandomly(p *pair, seed uint64, rounds int) {
@@ -293,7 +294,10 @@ func TestRoundsGoOnAfterATakeover(t *testing.T) {
 
 func TestAnInterruptedRoundLeavesNothing(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	eachWay(t, testInterruptedRound)
+}
+
+func testInterruptedRound(t *testing.T, p *pair) {
 	p.round()
 	first := p.last
 	p.write("file", noise(2*mib))

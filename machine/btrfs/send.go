@@ -43,18 +43,19 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	defer root.Close()
-	snapshot, err := withDir(root.Name(), describe)
+	snapshot, err := v.describeSnapshot(name)
 	if err != nil {
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	out := &amender{
-		root: root, files: salvager{v, snapshot}, buffer: make([]byte, maxData),
+		root: root, files: salvager{v, snapshot.subvolume}, buffer: make([]byte, maxData), identities: identities{},
 		withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)},
 	}
+	out.identities.add(snapshot)
 	if err := v.writeStream(ctx, parent, out); err != nil {
 		return fmt.Errorf("send the snapshot %s: %w", name, v.explainLongPath(ctx, name, parent, err))
 	}
-	v.store.torn.noteSent(snapshot)
+	v.store.torn.noteSent(snapshot.subvolume)
 	return nil
 }
 
@@ -67,11 +68,12 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 	if err := v.check(parent); err != nil {
 		return err
 	}
-	older, err := withDir(v.SnapshotPath(parent), describe)
+	older, err := v.describeSnapshot(parent)
 	if err != nil {
 		return err
 	}
 	out.parent = older.id
+	out.identities.add(older)
 	outline, err := readOutline(ctx, path, older.id)
 	if err != nil {
 		return err

@@ -10,7 +10,8 @@
 //	    snapshots/              all that "btrfs receive" can reach
 //	      NAME
 //
-// Unfinished work has a name that begins with a dot, and Open removes it.
+// Unfinished work has a name that begins with a dot, and Open removes it. The working copy of a volume that receives
+// snapshots is such work too.
 package btrfs
 
 import (
@@ -60,6 +61,8 @@ type Store struct {
 	receiver string // the path of the program btrfs
 	// punchesHoles is false if the program is too old for the command that makes a hole.
 	punchesHoles bool
+	// maxHeld is the constant of that name, except in tests.
+	maxHeld uint64
 	// flushesOne says whether flushSubvolume works with this kernel.
 	flushesOne bool
 	// openedIn is the last transaction before the store was opened.
@@ -71,7 +74,8 @@ type Store struct {
 	tearsWrites func(dir string) bool
 	torn        tornFiles
 
-	watchdog watchdog
+	watchdog      watchdog
+	workingCopies workingCopies
 
 	deleted chan struct{} // has a value if the kernel's cleaner has new work
 
@@ -98,8 +102,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(bool) {}
 	}
-	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1), tearsWrites: tearsWrites}
+	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1), maxHeld: maxHeld, tearsWrites: tearsWrites}
 	s.torn = tornFiles{sentUpTo: map[uuid]uint64{}, since: map[fileID]uint64{}}
+	s.workingCopies.byID = map[string]*workingCopy{}
 	s.watchdog.alarm = make(chan struct{}, 1)
 	if err := s.supervise(ctx, func() error { return s.open(ctx) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())

@@ -32,14 +32,6 @@ type subvolume struct {
 	createdIn, changedIn, writtenIn uint64
 }
 
-// identity is what streams call a snapshot. It is the same on all machines.
-func (s subvolume) identity() uuid {
-	if s.original != (uuid{}) {
-		return s.original
-	}
-	return s.uuid
-}
-
 // inode has what fs.FileInfo does not tell on every system.
 type inode struct {
 	number      uint64
@@ -87,6 +79,13 @@ func (s *Store) remove(path string) error {
 	defer s.watchdog.begin()()
 	defer s.noteDeletion()
 	return removeTree(path)
+}
+
+// discard removes unfinished work.
+func (s *Store) discard(path string) {
+	if err := s.remove(path); err != nil {
+		s.cfg.Logger.Warn("unfinished work stays until the next start", "error", err)
+	}
 }
 
 func removeTree(path string) error {

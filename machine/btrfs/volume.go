@@ -82,7 +82,7 @@ func (s *Store) askToCompress(dir string) {
 	if s.image != nil {
 		return
 	}
-	if err := compress(dir); err != nil {
+	if err := setAttribute(dir, compressionAttribute, []byte("zstd")); err != nil {
 		s.cfg.Logger.Warn("files will not be compressed", "dir", dir, "error", err)
 	}
 }
@@ -209,9 +209,19 @@ func (v *Volume) Delete(names ...string) error {
 	}
 	var failures error
 	for _, name := range names {
-		failures = errors.Join(failures, v.store.remove(v.SnapshotPath(name)))
+		failures = errors.Join(failures, v.deleteSnapshot(name))
 	}
 	return failures
+}
+
+func (v *Volume) deleteSnapshot(name string) error {
+	if err := v.store.remove(v.SnapshotPath(name)); err != nil {
+		return err
+	}
+	if v.store.workingCopies.isBase(v.id, name) {
+		v.replaceWorkingCopy(nil) // It would keep the snapshot's room.
+	}
+	return v.forgetIdentity(name)
 }
 
 // SetAside turns the writable subvolume into a read-only Aside. It does nothing if the generation has none.
@@ -270,6 +280,7 @@ func (v *Volume) Remove() error {
 	if err := v.check(); err != nil {
 		return err
 	}
+	v.replaceWorkingCopy(nil)
 	if err := v.store.remove(v.Dir()); err != nil {
 		return err
 	}
