@@ -76,8 +76,7 @@ type Store struct {
 
 	watchdog      watchdog
 	workingCopies workingCopies
-
-	deleted chan struct{} // has a value if the kernel's cleaner has new work
+	cleaner       *cleaner
 
 	mu        sync.Mutex
 	growError error
@@ -102,7 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(bool) {}
 	}
-	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1), maxHeld: maxHeld, tearsWrites: tearsWrites}
+	s := &Store{cfg: cfg, cleaner: newCleaner(), maxHeld: maxHeld, tearsWrites: tearsWrites}
 	s.torn = tornFiles{sentUpTo: map[uuid]uint64{}, since: map[fileID]uint64{}}
 	s.workingCopies.byID = map[string]*workingCopy{}
 	s.watchdog.alarm = make(chan struct{}, 1)

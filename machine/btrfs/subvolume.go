@@ -67,6 +67,7 @@ func (s *Store) create(path string) error {
 
 // snapshot makes a snapshot, which has all that was written before and is durable.
 func (s *Store) snapshot(from, to string, readOnly bool) error {
+	defer s.cleaner.noteCommit()
 	return inDir(from, func(source *os.File) error {
 		return inDir(filepath.Dir(to), func(dir *os.File) error {
 			return s.withRoom(func() error { return createSnapshot(source, dir, filepath.Base(to), readOnly) })
@@ -77,7 +78,7 @@ func (s *Store) snapshot(from, to string, readOnly bool) error {
 // remove removes a subvolume or a directory with all that is in it. It may be missing.
 func (s *Store) remove(path string) error {
 	defer s.watchdog.begin()()
-	defer s.noteDeletion()
+	defer s.cleaner.noteDeletion()
 	return removeTree(path)
 }
 

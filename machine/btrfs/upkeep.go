@@ -13,10 +13,6 @@ const (
 	growInterval = 200 * time.Millisecond
 	// quietTime is how long a store must not have taken more room before it counts as idle.
 	quietTime = 5 * time.Second
-	// cleanInterval is how long deleted snapshots wait at most until the kernel is asked to free them.
-	cleanInterval = 2 * time.Second
-	// cleansAfterDelete is more than one, since what the cleaner has freed can be used only after the next commit.
-	cleansAfterDelete = 10
 )
 
 // UntilNextLook returns the time until the next whole second. No event tells of a write through mmap, so even an idle
@@ -95,42 +91,4 @@ func (s *Store) grow() {
 		s.cfg.Logger.Warn("the store cannot grow", "error", err)
 	}
 	s.growError = err
-}
-
-// keepCleaning wakes the kernel's cleaner after a deletion. By itself that runs twice a minute, and the hundreds of
-// deleted snapshots that gather in this time slow down all rounds.
-func (s *Store) keepCleaning(ctx context.Context) error {
-	for {
-		select {
-		case <-s.deleted:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		// A deletion in this time stays in the channel, and is followed by as many cleans again.
-		for range cleansAfterDelete {
-			if err := task.Sleep(ctx, cleanInterval); err != nil {
-				return err
-			}
-			if err := wakeCleaner(s.top); err != nil {
-				s.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
-			}
-		}
-	}
-}
-
-// AwaitCleaner returns when Usage no longer counts the snapshots that were deleted before the call.
-func (s *Store) AwaitCleaner(ctx context.Context) error {
-	s.noteDeletion()
-	if err := wakeCleaner(s.top); err != nil {
-		return err
-	}
-	if err := s.runProgram(ctx, "subvolume", "sync", s.cfg.Dir); err != nil {
-		return err
-	}
-	return s.commit()
-}
-
-// noteDeletion does not block.
-func (s *Store) noteDeletion() {
-	task.Wake(s.deleted)
 }
