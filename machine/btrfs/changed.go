@@ -66,7 +66,7 @@ func (s *Store) flush(path string) error {
 // flushSubvolume flushes one subvolume, without a commit. The kernel has no call for that, but a request for a
 // snapshot does it before it finds that the snapshot's name is taken.
 func (s *Store) flushSubvolume(path string) error {
-	err := s.snapshot(path, path, true)
+	err := s.snapshotAtOnce(path, path, true)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}

@@ -16,6 +16,9 @@ func (s *Store) SyncTogether() { s.flushesOne = false }
 // PretendOldProgram makes the store act as if "btrfs receive" could not make holes.
 func (s *Store) PretendOldProgram() { s.punchesHoles = false }
 
+// IsAtLeast compares versions.
+func IsAtLeast(text string, major, minor int) bool { return isAtLeast(text, major, minor) }
+
 // UseOnlyProgram makes the store pass small streams to "btrfs receive" too, as release 0.3 does.
 func (s *Store) UseOnlyProgram() { s.maxHeld = 0 }
 

@@ -76,6 +76,7 @@ type Store struct {
 
 	watchdog      watchdog
 	workingCopies workingCopies
+	phases        phases
 	cleaner       *cleaner
 
 	mu        sync.Mutex

@@ -67,7 +67,13 @@ func (s *Store) create(path string) error {
 
 // snapshot makes a snapshot, which has all that was written before and is durable.
 func (s *Store) snapshot(from, to string, readOnly bool) error {
+	defer s.phases.enter(snapshotPhase)()
 	defer s.cleaner.noteCommit()
+	return s.snapshotAtOnce(from, to, readOnly)
+}
+
+// snapshotAtOnce is like snapshot, but does not wait for its phase.
+func (s *Store) snapshotAtOnce(from, to string, readOnly bool) error {
 	return inDir(from, func(source *os.File) error {
 		return inDir(filepath.Dir(to), func(dir *os.File) error {
 			return s.withRoom(func() error { return createSnapshot(source, dir, filepath.Base(to), readOnly) })

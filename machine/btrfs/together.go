@@ -56,15 +56,7 @@ func tryTogether(parts []*Part) bool {
 			p.Err = p.Volume.Delete(p.Name)
 		}
 	})
-	if len(changed) > 1 {
-		// The first snapshot would close its transaction at once. While another commit is under way, all of them queue
-		// up for the next transaction. They also report a failure of that commit.
-		store := changed[0].Volume.store
-		end := store.watchdog.begin()
-		_ = startCommit(store.top)
-		end()
-	}
-	eachPart(changed, (*Part).take)
+	takeTogether(changed)
 	var last uint64
 	for _, p := range changed {
 		last = max(last, p.takenIn)
@@ -84,6 +76,20 @@ func tryTogether(parts []*Part) bool {
 	return !isTorn.Load()
 }
 
+// takeTogether takes the snapshots of one or more parts, in one transaction if the kernel lets it.
+func takeTogether(parts []*Part) {
+	store := parts[0].Volume.store
+	defer store.watchdog.begin()()
+	defer store.phases.enter(snapshotPhase)()
+	defer store.cleaner.noteCommit()
+	if len(parts) > 1 {
+		// The first snapshot would close its transaction at once. While another commit is under way, all of them queue
+		// up for the next transaction. They also report a failure of that commit.
+		_ = startCommit(store.top)
+	}
+	eachPart(parts, (*Part).take)
+}
+
 func (p *Part) differsFrom(snapshot string) (differs bool) {
 	if snapshot == "" {
 		return true
@@ -93,7 +99,7 @@ func (p *Part) differsFrom(snapshot string) (differs bool) {
 }
 
 func (p *Part) take() {
-	p.Err = p.Volume.Snapshot(p.Generation, p.Name)
+	p.Err = p.Volume.snapshotAtOnce(p.Generation, p.Name)
 	p.IsTaken = p.Err == nil
 	if p.IsTaken {
 		var taken subvolume

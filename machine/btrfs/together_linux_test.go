@@ -22,6 +22,14 @@ func TestSnapshotsOfOneInstantHaveSyncedWritesInOrder(t *testing.T) {
 	}
 }
 
+// kernelGathersSnapshots reports whether snapshots can join a transaction that waits for the commit before it. That is
+// so from Linux 6.6 on.
+func kernelGathersSnapshots(t *testing.T) bool {
+	release, err := os.ReadFile("/proc/sys/kernel/osrelease")
+	must.NoError(t, err)
+	return btrfs.IsAtLeast(string(release), 6, 6)
+}
+
 func testSnapshotTogether(t *testing.T, count int) {
 	store := open(t, btrfstest.New(t))
 	var parts []*btrfs.Part
@@ -70,6 +78,9 @@ func testSnapshotTogether(t *testing.T, count int) {
 		if isOneInstant && slices.Max(counters)-slices.Min(counters) >= uint64(count) {
 			t.Errorf("the snapshots of one instant have the counters %v", counters)
 		}
+	}
+	if instants == 0 && kernelGathersSnapshots(t) {
+		t.Error("no call has given one instant")
 	}
 	t.Logf("%d of %d calls gave one instant, in %v each", instants, rounds, time.Since(began)/rounds)
 }

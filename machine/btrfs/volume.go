@@ -167,7 +167,13 @@ func (s *Store) commit() error {
 // Snapshot makes a read-only snapshot of the writable subvolume, and returns when it is durable. It has all that was
 // written before the call, synced or not. Of later writes, it has what a power cut at one instant could leave.
 func (v *Volume) Snapshot(generation uint64, name string) error {
-	defer v.store.watchdog.begin()()
+	parts := []*Part{{Volume: v, Generation: generation, Name: name}}
+	takeTogether(parts)
+	return parts[0].Err
+}
+
+// snapshotAtOnce is like Snapshot, but does not wait for its phase.
+func (v *Volume) snapshotAtOnce(generation uint64, name string) error {
 	if err := v.check(name); err != nil {
 		return err
 	}
@@ -175,7 +181,7 @@ func (v *Volume) Snapshot(generation uint64, name string) error {
 	if err := checkNotNested(live); err != nil {
 		return err
 	}
-	return v.store.snapshot(live, v.SnapshotPath(name), true)
+	return v.store.snapshotAtOnce(live, v.SnapshotPath(name), true)
 }
 
 // checkNotNested returns an error if a snapshot of a subvolume would lack files.
@@ -215,6 +221,8 @@ func (v *Volume) Delete(names ...string) error {
 }
 
 func (v *Volume) deleteSnapshot(name string) error {
+	defer v.store.watchdog.begin()()
+	defer v.store.phases.enter(deletionPhase)()
 	if err := v.store.remove(v.SnapshotPath(name)); err != nil {
 		return err
 	}
