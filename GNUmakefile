@@ -227,9 +227,10 @@ bench-data: setup-machines build
 WRITING ?= 1h
 .PHONY: bench-volume
 bench-volume: prepare-hosts setup-faults
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts -bars || missed=yes; \
 	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
-		-writing=$(WRITING)
+		-writing=$(WRITING); \
+	[[ -z $${missed:-} ]]
 
 .PHONY: bench-volume-rounds
 bench-volume-rounds: setup-test

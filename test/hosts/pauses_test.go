@@ -15,7 +15,7 @@ import (
 	"waypoint/test/must"
 )
 
-var bars = flag.Bool("bars", false, "fail if a pause misses its bar, which needs quiet cores")
+var bars = flag.Bool("bars", false, "fail if a figure misses its bar, which needs quiet cores")
 
 // These are the longest pauses of writes, beside the app's own stop and start.
 const (

@@ -4,6 +4,7 @@ package hosts
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -16,8 +17,9 @@ import (
 	"waypoint/test/must"
 )
 
-// TestCostOfCopies measures the figures of docs/reference/performance.md, and fails if one misses its target. The same
-// app runs twice on one machine, with a plain volume and with one that has copies, and the two take turns.
+// TestCostOfCopies measures the figures of docs/reference/performance.md, and fails if one is far from its bar, or with
+// -bars if one misses it. The same app runs twice on one machine, with a plain volume and with one that has copies, and
+// the two take turns.
 func TestCostOfCopies(t *testing.T) {
 	l := Start(t, Ready)
 	l.Init()
@@ -51,15 +53,21 @@ func testCost(l *Lab) {
 	if with > without+150 {
 		l.t.Error("a POST may wait 150 ms longer than with a plain volume")
 	}
+	if with > without+25 && *bars {
+		l.t.Error("the bar for a POST is 25 ms longer than with a plain volume")
+	}
 	with, without = compare(l, "POSTs a second of 32 writers", plain, copied, func(s *site, client *http.Client) float64 {
 		return rate(l, 32, func() error { return s.write(l.t.Context(), client) })
 	})
 	if with < min(without/2, 200) {
 		l.t.Error("32 writers must reach half of their rate with a plain volume, or 200 a second")
 	}
+	if with < without/2 && *bars {
+		l.t.Error("the bar for 32 writers is half of their rate with a plain volume")
+	}
 	copied.wantAll(l)
 
-	// btrfs cleans up after the deleted snapshots for a while.
+	// btrfs cleans up after the deleted snapshots for a while. One reading of the CPU time can be higher by chance.
 	const written = `cat /sys/block/$(basename $(findmnt -no SOURCE ` + store + `))/stat | awk '{ print $7 }'`
 	var cpuWith float64
 	l.Until(5*time.Minute, func() error {
@@ -68,12 +76,12 @@ func testCost(l *Lab) {
 		if writer.Run(written) != before {
 			return errors.New("the store of an idle volume is written to")
 		}
+		if cpuWith > cpuWithout+0.15 {
+			return fmt.Errorf("an idle volume must cost no CPU time, but %.2f%% of a core became %.2f%%", cpuWithout, cpuWith)
+		}
 		return nil
 	})
 	l.t.Logf("%% of a core for an idle machine service: %.2f without a store, %.2f with a volume", cpuWithout, cpuWith)
-	if cpuWith > cpuWithout+0.15 {
-		l.t.Error("an idle volume must cost no CPU time")
-	}
 }
 
 // compare measures two sites in turns, through the edge of the writer's machine. It returns the medians with
