@@ -92,6 +92,7 @@ type host struct {
 	facts   *machinepb.Facts
 	drain   *machinepb.Drain
 	deposed bool
+	down    bool
 }
 
 // fakeCluster stands in for the servers.
@@ -238,6 +239,7 @@ func (h *host) wish() (*machinepb.WatchResponse, error) {
 		if other != h {
 			peer := &machinepb.Peer{Name: other.name(), Addr: other.addr(), MeshAddr: other.meshAddr(), PublicKey: other.facts.GetPublicKey()}
 			peer.Deposed = other.deposed
+			peer.Down = other.down
 			wish.Peers = append(wish.Peers, peer)
 		}
 	}

@@ -21,6 +21,7 @@ type plan struct {
 	mesh      mesh.Config  // unset unless network is NETWORK_MESH; it lacks the peers that have no key yet
 	addrs     []netip.Addr // the addresses of all machines, outside of the mesh
 	deposed   []netip.Addr // the addresses of the deposed peers, outside of the mesh and in it
+	lost      []netip.Addr // the same for those of them with which the cluster has no contact
 	closedUDP []uint16     // the ports that containers publish although they may not
 }
 
@@ -38,12 +39,15 @@ func planFor(wish *machinepb.WatchResponse) (plan, error) {
 			return plan{}, fmt.Errorf("machine %q: %w", peer.GetName(), err)
 		}
 		p.addrs = append(p.addrs, addr)
-		if peer.GetDeposed() {
-			p.deposed = append(p.deposed, addr)
+		both := []netip.Addr{addr}
+		if inMesh, err := parseAddr(peer.GetMeshAddr()); err == nil {
+			both = append(both, inMesh)
 		}
-		inMesh, err := parseAddr(peer.GetMeshAddr())
-		if err == nil && peer.GetDeposed() {
-			p.deposed = append(p.deposed, inMesh)
+		if peer.GetDeposed() {
+			p.deposed = append(p.deposed, both...)
+		}
+		if peer.GetDeposed() && peer.GetDown() {
+			p.lost = append(p.lost, both...)
 		}
 	}
 	switch p.network {
@@ -124,7 +128,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 // rules returns the firewall rules. Members are the addresses outside of the mesh that the swarm uses today. As long as
 // it uses any, it is a swarm from before the mesh or is moving into it, and needs the machines' own addresses.
 func (p plan) rules(members []netip.Addr) firewall.Rules {
-	rules := firewall.Rules{Deposed: p.deposed, ClosedUDP: p.closedUDP}
+	rules := firewall.Rules{Deposed: p.deposed, Lost: p.lost, ClosedUDP: p.closedUDP}
 	hasMesh := p.network == machinepb.Network_NETWORK_MESH
 	if hasMesh {
 		rules.Interface = mesh.Interface

@@ -1,11 +1,14 @@
 package machine
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"waypoint/api/machinepb"
 	"waypoint/errs"
@@ -106,6 +109,21 @@ func TestADeposedPeerLosesOnlyTheOverlayNetworks(t *testing.T) {
 			a.wantClosed([]port{overlay}, addrOf(b))
 			b.wantOpen(addrOf(a), port{"tcp", "2377"}, port{"udp", "7946"})
 			b.wantOpen(a.addr(), otherPort())
+
+			// Docker must not wait for a peer that is gone, but must answer it as soon as it is back.
+			gossip := port{"tcp", "7946"}
+			a.wantOpen(addrOf(b), gossip)
+			c.change(func() { b.down = true })
+			wait.For(t, patience, "a refusal", func() bool {
+				conn, err := a.dial(addrOf(b), gossip, time.Second)
+				if err == nil {
+					conn.Close()
+				}
+				return errors.Is(err, syscall.ECONNREFUSED)
+			})
+			a.wantOpen(addrOf(b), port{"tcp", "2377"}, port{"udp", "7946"})
+			c.change(func() { b.down = false })
+			a.wantOpen(addrOf(b), gossip)
 
 			c.change(func() { b.deposed = false })
 			b.wantOpen(addrOf(a), overlay)

@@ -36,6 +36,8 @@ type Rules struct {
 	// Deposed are the addresses of machines whose containers must not talk to those of this machine. The swarm's
 	// managers and the cluster's servers still reach them.
 	Deposed []netip.Addr
+	// Lost are the addresses of the deposed machines with which the cluster has no contact.
+	Lost []netip.Addr
 	// ClosedUDP are ports that containers publish although they may not.
 	ClosedUDP []uint16
 	// Confinement may be nil. It takes effect only together with its own table.
@@ -98,6 +100,9 @@ func (r Rules) script() string {
 	if len(r.Deposed) > 0 {
 		b.WriteString(r.isolation())
 	}
+	if len(r.Lost) > 0 {
+		b.WriteString(r.refusal())
+	}
 	if len(r.ClosedUDP) > 0 {
 		b.WriteString(r.closedPorts())
 	}
@@ -124,6 +129,21 @@ func (r Rules) isolation() string {
 	sets := addressSet("deposed4", "ipv4_addr", r.Deposed, netip.Addr.Is4) +
 		addressSet("deposed6", "ipv6_addr", r.Deposed, netip.Addr.Is6)
 	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chains)
+}
+
+// refusal adds the chain to the table that makes Docker's connections to the gossip of the lost machines fail at once.
+// Before Docker starts the first container of an overlay network, it connects to all nodes of that network, and waits 10
+// seconds for each one that its gossip has not given up yet. That would hold up the apps of a takeover.
+func (r Rules) refusal() string {
+	const chain = `
+	chain lost_output {
+		type filter hook output priority filter - 20; policy accept;
+		ip daddr @lost4 tcp dport 7946 counter reject with tcp reset
+		ip6 daddr @lost6 tcp dport 7946 counter reject with tcp reset
+	}
+`
+	sets := addressSet("lost4", "ipv4_addr", r.Lost, netip.Addr.Is4) + addressSet("lost6", "ipv6_addr", r.Lost, netip.Addr.Is6)
+	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chain)
 }
 
 // closedPorts adds the chain to the table that drops the packets of clients for the closed UDP ports. The chain runs
