@@ -12,8 +12,12 @@ import (
 
 // amender passes on the kernel's stream for a snapshot, with corrections that it reads from that snapshot.
 type amender struct {
-	root          *os.Root   // the snapshot
-	parent        uint64     // the ID of the parent, or 0
+	root       *os.Root // the snapshot
+	own        uuid     // what the kernel calls the snapshot
+	parent     uint64   // the ID of the parent, or 0
+	parentRoot *os.Root // nil without a parent
+	// outline has all commands of the stream, if they fit into memory.
+	outline       []command
 	identities    identities // of the snapshot and its parent
 	files         salvager
 	buffer        []byte // for the data of one command
@@ -41,12 +45,53 @@ func (a *amender) pass(ctx context.Context, c command) error {
 	switch {
 	case c.kind == cmdChown && a.parent != 0:
 		a.chowned = c.text(attrPath)
-	case c.kind == cmdClone && a.withoutClones:
-		return a.replaceByData(ctx, c.with(attrSize, c.get(attrCloneSize)))
+	case c.kind == cmdClone:
+		return a.passClone(ctx, c)
 	case c.kind == cmdUpdateExtent:
 		return a.replaceByData(ctx, c)
 	}
 	return a.out.write(a.identities.translate(c))
+}
+
+func (a *amender) passClone(ctx context.Context, c command) error {
+	mayClone := !a.withoutClones
+	if mayClone && c.uuid(attrCloneUUID) != a.own {
+		var err error
+		mayClone, err = a.isWrittenInBoth(ctx, c)
+		if err != nil {
+			return err
+		}
+	}
+	if !mayClone {
+		return a.replaceByData(ctx, c.with(attrSize, c.get(attrCloneSize)))
+	}
+	return a.out.write(a.identities.translate(c))
+}
+
+// isWrittenInBoth reports whether the blocks of a clone from the parent have data in both snapshots.
+//
+// A write that begins before a snapshot and ends after it fills a preallocated block in place. That snapshot still reads
+// zeros there, and the next one reads the data. The kernel sees only that they share the block, and sends a clone.
+func (a *amender) isWrittenInBoth(ctx context.Context, c command) (bool, error) {
+	isWritten, err := hasData(a.parentRoot, c.text(attrClonePath), c.number(attrCloneOffset))
+	if !isWritten || err != nil {
+		return false, err
+	}
+	name, err := a.find(ctx, c.text(attrPath))
+	if err != nil {
+		return false, err
+	}
+	return hasData(a.root, name, c.number(attrOffset))
+}
+
+// hasData reports whether a file has neither a hole nor only preallocated room at an offset.
+func hasData(root *os.Root, name string, offset uint64) (has bool, err error) {
+	err = inRoot(root, name, func(file *os.File) error {
+		next, err := nextData(file, offset, offset+1)
+		has = next == offset
+		return err
+	})
+	return has, err
 }
 
 func (a *amender) restoreMode(ctx context.Context, path string) error {
@@ -74,24 +119,36 @@ func (a *amender) replaceByData(ctx context.Context, c command) error {
 // find returns where the snapshot has the file that has a path at this point of the stream.
 func (a *amender) find(ctx context.Context, path string) (string, error) {
 	if a.moves == nil {
-		var commands []command
-		var counter moveCounter
-		err := kernelStream(ctx, a.root.Name(), a.parent, false, func(c command) error {
-			if counter.count(c) {
-				commands = append(commands, c.clone())
-			}
-			return nil
-		})
-		if err != nil {
+		if err := a.readMoves(ctx); err != nil {
 			return "", err
 		}
-		a.moves = newMoves(commands)
 	}
 	name, isKept := a.moves.follow(path, a.passed.total-1)
 	if !isKept {
 		return "", errNeedsAllFiles(fmt.Errorf("the file %q loses its path", path))
 	}
 	return cmp.Or(name, "."), nil
+}
+
+func (a *amender) readMoves(ctx context.Context) error {
+	var commands []command
+	var counter moveCounter
+	collect := func(c command) error {
+		if counter.count(c) {
+			commands = append(commands, c.clone())
+		}
+		return nil
+	}
+	for _, c := range a.outline {
+		_ = collect(c) // It does not fail.
+	}
+	if a.outline == nil {
+		if err := kernelStream(ctx, a.root.Name(), a.parent, false, collect); err != nil {
+			return err
+		}
+	}
+	a.moves = newMoves(commands)
+	return nil
 }
 
 // moveCounter counts the commands that take a path away. It leaves out the rename that gives a new file its first

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"slices"
 )
 
 // FlushesOne reports whether the store can flush a single subvolume.
@@ -52,6 +53,17 @@ func ForgedStreams(real []byte, path string) (streams [][]byte) {
 		streams = append(streams, encode(first, c, command{kind: cmdEnd}))
 	}
 	return streams
+}
+
+// ClonedFiles returns the files from which a stream clones.
+func ClonedFiles(stream []byte) (paths []string) {
+	_ = readStream(bytes.NewReader(stream), func(c command) error {
+		if c.kind == cmdClone {
+			paths = append(paths, c.text(attrClonePath))
+		}
+		return nil
+	})
+	return slices.Compact(paths)
 }
 
 // StreamThatWrites returns a stream that makes a symbolic link to target, and then writes to path.

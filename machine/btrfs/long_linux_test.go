@@ -3,6 +3,7 @@
 package btrfs_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -12,6 +13,8 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -232,4 +235,48 @@ func TestNoWriteSlipsPastARound(t *testing.T) {
 		}
 		p.wantChanged(false, "a snapshot")
 	}
+}
+
+// Only until its first snapshot is a preallocated block written in place. InnoDB grows its files in this way.
+func TestDirectWritesToNewPreallocatedFilesArrive(t *testing.T) {
+	p := newPair(t)
+	p.round()
+	var hasEnded atomic.Bool
+	var programs sync.WaitGroup
+	defer programs.Wait()
+	defer hasEnded.Store(true)
+	for i := range 4 {
+		file, block := p.open(fmt.Sprint("table-", i), unix.O_DIRECT), mapped(t, nil, 4*kib)
+		programs.Go(func() {
+			for !hasEnded.Load() {
+				if err := preallocateAndFill(file, block); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 300 {
+		parent := p.last
+		p.send()
+		wantSame(t, p.writer.SnapshotPath(p.last), p.copy.SnapshotPath(p.last))
+		// A snapshot from before a deployment can reach a copy after later ones.
+		must.NoError(t, p.copy.Delete(parent))
+		var backward bytes.Buffer
+		must.NoError(t, p.writer.Send(t.Context(), parent, p.last, &backward))
+		must.NoError(t, p.copy.Receive(t.Context(), parent, &backward))
+		wantSame(t, p.writer.SnapshotPath(parent), p.copy.SnapshotPath(parent))
+		must.NoError(t, errors.Join(p.writer.Delete(parent), p.copy.Delete(parent)))
+	}
+}
+
+// preallocateAndFill empties a file, gives it new room, and writes to that room block by block.
+func preallocateAndFill(file *os.File, block []byte) error {
+	const size = 400 * kib
+	err := errors.Join(file.Truncate(0), unix.Fallocate(int(file.Fd()), 0, 0, size))
+	for offset := 0; offset < size && err == nil; offset += len(block) {
+		copy(block, noise(len(block)))
+		_, err = file.WriteAt(block, int64(offset))
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -108,6 +109,23 @@ func TestDirectWritesDuringRoundsArrive(t *testing.T) {
 	}
 	must.NoError(t, <-done)
 	p.round()
+}
+
+// A write in place can fill such a block after the snapshot, as the long test of new preallocated files shows.
+func TestNoPreallocatedBlockIsCloned(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.write("data", noise(100*kib))
+	p.shell("fallocate -l 1M log")
+	p.round()
+	writeAt(t, p.open("log", 0), noise(4*kib), 100*kib)
+	p.shell("cp --reflink data clone")
+	stream := p.stream(p.snapshot())
+	if got := btrfs.ClonedFiles(stream); !slices.Equal(got, []string{"data"}) {
+		t.Errorf("the stream clones %q, want only the file with data", got)
+	}
+	must.NoError(t, p.copy.Receive(t.Context(), p.last, bytes.NewReader(stream)))
+	wantSame(t, p.path(""), p.copy.SnapshotPath(p.last))
 }
 
 func TestChangedDoesNotWriteForOthers(t *testing.T) {

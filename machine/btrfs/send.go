@@ -48,8 +48,8 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	out := &amender{
-		root: root, files: salvager{v, snapshot.subvolume}, buffer: make([]byte, maxData), identities: identities{},
-		withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)},
+		root: root, own: snapshot.kernelIdentity(), files: salvager{v, snapshot.subvolume}, buffer: make([]byte, maxData),
+		identities: identities{}, withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)},
 	}
 	out.identities.add(snapshot)
 	if err := v.writeStream(ctx, parent, out); err != nil {
@@ -74,6 +74,11 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 	}
 	out.parent = older.id
 	out.identities.add(older)
+	out.parentRoot, err = os.OpenRoot(v.SnapshotPath(parent))
+	if err != nil {
+		return err
+	}
+	defer out.parentRoot.Close()
 	outline, err := readOutline(ctx, path, older.id)
 	if err != nil {
 		return err
@@ -86,6 +91,7 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 		}
 		return kernelStream(ctx, path, older.id, failures == 0, pass)
 	}
+	out.outline = outline.commands
 	return outline.fill(ctx, out)
 }
 

@@ -65,6 +65,8 @@ const (
 	attrOffset        = 18
 	attrData          = 19
 	attrCloneUUID     = 20
+	attrClonePath     = 22
+	attrCloneOffset   = 23
 	attrCloneSize     = 24
 	attrFallocateMode = 25
 )
