@@ -24,15 +24,16 @@ const (
 	cleansInLull = 10
 )
 
-// cleaner passes the events of a store to keepCleaning. Its methods do not block.
+// cleaner wakes the kernel's cleaner for a store. The methods that note an event do not block.
 type cleaner struct {
+	store     *Store
 	uncleaned atomic.Int64  // the deletions since the kernel's cleaner was last woken
 	deleted   chan struct{} // has a value after a deletion
 	committed chan struct{} // has no buffer, since the moment after a commit soon passes
 }
 
-func newCleaner() *cleaner {
-	return &cleaner{deleted: make(chan struct{}, 1), committed: make(chan struct{})}
+func newCleaner(store *Store) *cleaner {
+	return &cleaner{store: store, deleted: make(chan struct{}, 1), committed: make(chan struct{})}
 }
 
 func (c *cleaner) noteDeletion() {
@@ -42,13 +43,13 @@ func (c *cleaner) noteDeletion() {
 
 func (c *cleaner) noteCommit() { task.Wake(c.committed) }
 
-// keepCleaning wakes the kernel's cleaner after deletions.
-func (s *Store) keepCleaning(ctx context.Context) error {
+// run wakes the kernel's cleaner after deletions, until ctx ends.
+func (c *cleaner) run(ctx context.Context) error {
 	var wokenAt time.Time
 	wake := func() {
-		s.cleaner.uncleaned.Store(0)
-		if err := wakeCleaner(s.top); err != nil {
-			s.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
+		c.uncleaned.Store(0)
+		if err := wakeCleaner(c.store.top); err != nil {
+			c.store.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
 		}
 		wokenAt = time.Now()
 	}
@@ -56,11 +57,11 @@ func (s *Store) keepCleaning(ctx context.Context) error {
 	var cleansLeft int
 	for {
 		select {
-		case <-s.cleaner.deleted:
+		case <-c.deleted:
 			cleansLeft = cleansInLull
 			lull = time.After(lullTime)
-		case <-s.cleaner.committed:
-			if isCleanDue(s.cleaner.uncleaned.Load(), time.Since(wokenAt)) {
+		case <-c.committed:
+			if isCleanDue(c.uncleaned.Load(), time.Since(wokenAt)) {
 				wake()
 			}
 		case <-lull:

@@ -102,7 +102,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(bool) {}
 	}
-	s := &Store{cfg: cfg, cleaner: newCleaner(), maxHeld: maxHeld, tearsWrites: tearsWrites}
+	s := &Store{cfg: cfg, maxHeld: maxHeld, tearsWrites: tearsWrites}
+	s.cleaner = newCleaner(s)
 	s.torn = tornFiles{sentUpTo: map[uuid]uint64{}, since: map[fileID]uint64{}}
 	s.workingCopies.byID = map[string]*workingCopy{}
 	s.watchdog.alarm = make(chan struct{}, 1)
