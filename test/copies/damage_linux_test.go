@@ -18,10 +18,12 @@ import (
 	"waypoint/test/must"
 )
 
-// checkOften also gives the store room for the chunks that btrfs adds while it scrubs others.
+// scrubbedStoreLimit gives a store room for the chunks that btrfs adds while it scrubs others.
+const scrubbedStoreLimit = 768 << 20
+
 func (m *machine) checkOften() {
 	m.config.CheckInterval = 2 * time.Second
-	m.config.Store.Limit = 768 << 20
+	m.config.Store.Limit = scrubbedStoreLimit
 }
 
 // startChecking returns a cluster that scrubs and compares every few seconds. Its volume has the writer a.
@@ -186,8 +188,11 @@ func TestTheOnlyCopyReportsDamageUntilTheFileIsReplaced(t *testing.T) {
 
 func TestAScrubGoesOnAfterARestart(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := newCluster(t)
 	b := c.machine("b")
+	b.config.Store.Limit = scrubbedStoreLimit
+	c.switchOn()
+	c.awaitWriter("a", "b", "c")
 	b.flipBit(c.upload("invoice"))
 	b.off()
 	saved := `{"scrub_at": "2020-01-01T00:00:00Z", "scrubbed": {"device": 1, "offset": 1}}`
