@@ -18,10 +18,10 @@ const (
 	cleanInterval = 2 * time.Second
 	// cleanPause limits the share of the commits that a store with many busy volumes spends on the cleaner.
 	cleanPause = 100 * time.Millisecond
-	// lullTime is longer than the pause between two rounds that nobody waits for.
-	lullTime = 3 * time.Second
-	// cleansInLull is more than one, since what the cleaner has freed can be used only after the next commit.
-	cleansInLull = 10
+	// debounceTime is longer than the pause between two rounds that nobody waits for.
+	debounceTime = 3 * time.Second
+	// cleansAfterDelete is more than one, since what the cleaner has freed can be used only after the next commit.
+	cleansAfterDelete = 10
 )
 
 // cleaner wakes the kernel's cleaner for a store. The methods that note an event do not block.
@@ -53,22 +53,22 @@ func (c *cleaner) run(ctx context.Context) error {
 		}
 		wokenAt = time.Now()
 	}
-	var lull <-chan time.Time
+	var debounce <-chan time.Time
 	var cleansLeft int
 	for {
 		select {
 		case <-c.deleted:
-			cleansLeft = cleansInLull
-			lull = time.After(lullTime)
+			cleansLeft = cleansAfterDelete
+			debounce = time.After(debounceTime)
 		case <-c.committed:
 			if isCleanDue(c.uncleaned.Load(), time.Since(wokenAt)) {
 				wake()
 			}
-		case <-lull:
+		case <-debounce:
 			wake()
 			cleansLeft--
 			if cleansLeft > 0 {
-				lull = time.After(cleanInterval)
+				debounce = time.After(cleanInterval)
 			}
 		case <-ctx.Done():
 			return ctx.Err()
