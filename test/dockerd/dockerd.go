@@ -23,6 +23,8 @@ import (
 const (
 	envHost = "DOCKER_HOST"
 	envDir  = "WAYPOINT_TEST_DOCKERD" // inside of the namespaces: the directory for the engine
+
+	cgroupRoot = "/sys/fs/cgroup"
 )
 
 //go:embed start.sh
@@ -71,7 +73,8 @@ func isolate(args []string, stdout, stderr io.Writer) int {
 	dir, err := os.MkdirTemp("", "waypoint-dockerd-")
 	if err == nil {
 		defer os.Remove(dir) // what is in it exists only in the namespaces
-		err = errors.Join(runIsolated(dir, args, stdout, stderr), removeCgroups(filepath.Base(dir)))
+		defer removeCgroups(cgroupRoot, filepath.Base(dir))
+		err = runIsolated(dir, args, stdout, stderr)
 	}
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -102,13 +105,24 @@ func runIsolated(dir string, args []string, stdout, stderr io.Writer) error {
 	return cmd.Run()
 }
 
-// removeCgroups removes the control groups of containers, which outlive an engine that was killed.
-func removeCgroups(name string) error {
-	const script = `find /sys/fs/cgroup -ignore_readdir_race -maxdepth 2 -type d -name "$1" -prune -exec find {} -depth -type d -delete \;`
-	if out, err := exec.Command("sh", "-c", script, "sh", name).CombinedOutput(); err != nil {
-		return fmt.Errorf("remove control groups: %w: %s", err, out)
+// removeCgroups removes the control groups of containers, which outlive an engine that was killed. It reads no group of
+// another engine, since those come and go meanwhile. A group that stays behind is no fault of the tests.
+func removeCgroups(root, name string) {
+	ofControllers, _ := filepath.Glob(filepath.Join(root, "*", name)) // Version 1 has a hierarchy for each controller.
+	for _, group := range append(ofControllers, filepath.Join(root, name)) {
+		removeCgroup(group)
 	}
-	return nil
+}
+
+// removeCgroup removes a group and the groups below it. Their files go with them.
+func removeCgroup(group string) {
+	entries, _ := os.ReadDir(group)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			removeCgroup(filepath.Join(group, entry.Name()))
+		}
+	}
+	_ = os.Remove(group)
 }
 
 // Dir returns a directory in memory that ends with the process, for engines that the caller starts in namespaces
