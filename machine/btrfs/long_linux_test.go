@@ -239,7 +239,9 @@ func TestNoWriteSlipsPastARound(t *testing.T) {
 
 // Only until its first snapshot is a preallocated block written in place. InnoDB grows its files in this way.
 func TestDirectWritesToNewPreallocatedFilesArrive(t *testing.T) {
-	p := newPair(t)
+	writer, _ := growing(t)
+	copied, _ := growing(t)
+	p := pairOf(t, writer, copied, "v")
 	p.round()
 	var hasEnded atomic.Bool
 	var programs sync.WaitGroup
