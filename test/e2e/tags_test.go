@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/registry"
 
+	"waypoint/internal/wait"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -59,6 +61,10 @@ func newTagUser(t *testing.T, project, builder string) *tagUser {
 	u.image = u.registry.Listener.Addr().String() + "/store"
 	u.box = dockerd.Unpublished(t, "busybox")
 	t.Cleanup(func() {
+		// A swarm removes the containers of a service some time after the service.
+		wait.For(t, time.Minute, "the removal of the containers", func() bool {
+			return dockerd.Docker(t, "ps", "--all", "--quiet", "--filter=label=waypoint.deployment") == ""
+		})
 		dockerd.Docker(t, "rmi", "--force", u.image)
 		dockerd.Docker(t, "volume", "rm", "--force", project+"_rows", project+"_fresh")
 	})
