@@ -74,7 +74,7 @@ func (s *injection) damage(ctx context.Context, what string, change func(f *os.F
 	if err != nil {
 		return nil, err
 	}
-	if used < pageSize || isEmptyBolt(path) { // as after a snapshot has replaced the log
+	if used < pageSize || isEmptyBolt(s.behindDisk(path)) { // as after a snapshot has replaced the log
 		s.timeline.note("%s of %s has too few entries to damage", filepath.Base(path), n.Name)
 		return func(ctx context.Context) error { return s.startAgain(ctx, n) }, nil
 	}
@@ -114,6 +114,9 @@ func usedBytes(f *os.File) (int64, error) {
 
 // isEmptyBolt reports whether a file of bolt has so few entries that damage may only hit free space. Bolt does not clear
 // the pages of deleted entries.
+//
+// The path must not lead through a disk that this process serves. Bolt maps the file, and the garbage collector would
+// stop the disk while it waits for a goroutine that waits for a page.
 func isEmptyBolt(path string) (isEmpty bool) {
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"waypoint/test/faults/disk"
@@ -27,7 +28,8 @@ func diskFaults() []fault {
 // mount puts the data directory of a node that does not run yet on a disk of its
 // own.
 func (w *testbed) mount(name string) error {
-	front, back := filepath.Join(w.dir, name), filepath.Join(w.dir, "disks", name)
+	front := filepath.Join(w.dir, name)
+	back := w.behindDisk(front)
 	for _, dir := range []string{front, back} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -38,6 +40,11 @@ func (w *testbed) mount(name string) error {
 		w.disks[name] = d
 	}
 	return err
+}
+
+// behindDisk returns where a file on a node's disk is stored.
+func (w *testbed) behindDisk(path string) string {
+	return filepath.Join(w.dir, "disks", strings.TrimPrefix(path, w.dir))
 }
 
 // unmount ends all disks. The nodes have ended.
