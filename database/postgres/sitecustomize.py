@@ -1,4 +1,4 @@
-"""Changes three things for which Patroni has no setting.
+"""Changes four things for which Patroni has no setting.
 
 Python runs this module at its start because the directory is in PYTHONPATH.
 """
@@ -8,6 +8,15 @@ import sys
 import time
 
 SERVER_NAME = "@SERVER_NAME@"
+
+
+def use_builtin_tls():
+    """Keeps the module etcd from switching to pyOpenSSL, which some images have.
+
+    Patroni 3.0 cannot close a socket of pyOpenSSL. A replica would go on watching a server that hangs, and would never see
+    that the primary's lock has expired.
+    """
+    sys.modules["urllib3.contrib.pyopenssl"] = None  # An import then fails as if the module were missing.
 
 
 def name_the_lock():
@@ -86,6 +95,7 @@ def follow_without_delay():
 # Other programs inherit PYTHONPATH too, such as PostgreSQL with PL/Python.
 program = os.path.basename(getattr(sys, "argv", [""])[0])
 if program in ("patroni", "patronictl"):
+    use_builtin_tls()
     name_the_lock()
     follow_the_servers()
 if program == "patroni":

@@ -108,11 +108,13 @@ func (d *database) startMember(name string, first *harness.Node) *member {
 	must.NoError(d, err)
 	must.NoError(d, os.WriteFile(dir+"/patroni.yml", config, 0o644))
 	must.NoError(d, os.WriteFile(dir+"/ca.pem", d.ca, 0o644))
+	writePythonHook(d.T, dir)
 	log, err := os.Create(dir + "/log")
 	must.NoError(d, err)
 	defer log.Close()
 	m.patroni = exec.Command("patroni", dir+"/patroni.yml")
-	m.patroni.Dir, m.patroni.Env, m.patroni.Stdout, m.patroni.Stderr = dir, []string{"PATH=" + os.Getenv("PATH")}, log, log
+	m.patroni.Env = []string{"PATH=" + os.Getenv("PATH"), "PYTHONPATH=" + dir}
+	m.patroni.Dir, m.patroni.Stdout, m.patroni.Stderr = dir, log, log
 	m.patroni.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: unprivileged(d.T, dir)}
 	must.NoError(d, m.patroni.Start())
 	d.Cleanup(func() {

@@ -25,9 +25,7 @@ import (
 
 	"waypoint/agent"
 	"waypoint/api/clusterpb"
-	dbconfig "waypoint/database"
 	"waypoint/database/lock"
-	"waypoint/database/postgres"
 	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -156,8 +154,7 @@ func TestPatroniNamesTheLockAndVerifiesTheAddress(t *testing.T) {
 		etcd := object{"protocol": "https", "hosts": []string{server.Listener.Addr().String()}, "cacert": dir + "/ca.pem"}
 		config, err := json.Marshal(object{"scope": "db", "etcd3": etcd})
 		must.NoError(t, err)
-		files := postgres.Engine{}.Files(nil, nil, dbconfig.Lock{ServerName: lock.ServerName})
-		must.NoError(t, os.WriteFile(dir+"/sitecustomize.py", []byte(files["python/sitecustomize.py"]), 0o600))
+		writePythonHook(t, dir)
 		authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]})
 		must.NoError(t, os.WriteFile(dir+"/ca.pem", authority, 0o600))
 		must.NoError(t, os.WriteFile(dir+"/patroni.yml", config, 0o600))
