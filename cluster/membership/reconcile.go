@@ -35,6 +35,7 @@ type reconciler struct {
 
 	healthySince map[string]time.Time // since when each non-voter has been healthy
 	goneSince    map[string]time.Time // since when each missing member has been gone
+	allAddedAt   uint64               // the index up to which the log has added all current servers
 }
 
 func newReconciler(cfg *Config, removal *Removal, term *consensus.LeaderTerm) *reconciler {
@@ -45,6 +46,7 @@ func newReconciler(cfg *Config, removal *Removal, term *consensus.LeaderTerm) *r
 		term:         term,
 		healthySince: make(map[string]time.Time),
 		goneSince:    make(map[string]time.Time),
+		allAddedAt:   cfg.Consensus.Replica.Raft.LastIndex(),
 	}
 }
 
@@ -158,17 +160,29 @@ func (r *reconciler) add(
 		}
 		r.cfg.Logger.Info("adding node", "node", id, "name", members[id].GetName())
 		future := r.replica.Raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit)
-		return true, awaitChange("add node "+id, future)
+		err := awaitChange("add node "+id, future)
+		r.allAddedAt = r.replica.Raft.LastIndex()
+		return true, err
 	}
 	return false, nil
 }
 
-// promote makes a voter of a node that has been healthy for a while.
+// isReadyToVote reports whether a node has been healthy for a while, and knows all servers from its log.
+//
+// Raft gives no vote to a candidate that is missing from the configuration in the voter's log. A log that is only a few
+// entries behind can have a configuration from before a recovery, without any of today's servers. If that node's vote
+// were needed, the cluster could never elect a leader again.
+func (r *reconciler) isReadyToVote(healthyFor time.Duration, lastLog uint64) bool {
+	return healthyFor >= r.cfg.Tuning.Promote && lastLog >= r.allAddedAt
+}
+
+// promote makes a voter of a node that is ready for that.
 func (r *reconciler) promote(
 	members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time,
 ) (bool, error) {
 	for id, since := range r.healthySince {
-		if _, ok := servers[id]; !ok || members[id] == nil || now.Sub(since) < r.cfg.Tuning.Promote {
+		contact, _ := r.replica.Transport.Contact(raft.ServerID(id))
+		if _, ok := servers[id]; !ok || members[id] == nil || !r.isReadyToVote(now.Sub(since), contact.LastLog) {
 			continue
 		}
 		r.cfg.Logger.Info("promoting node to voter", "node", id, "name", members[id].GetName())
