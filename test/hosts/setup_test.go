@@ -89,7 +89,13 @@ func TestInitAndAddOpenFirewallsAndAvoidResolved(t *testing.T) {
 	printed = l.Waypoint("machine", "add", "root@c", "ubuntu@d")
 	wantAll(t, printed, "c (root@c), server", "answer DNS only at "+c.Addr+":53", "d (ubuntu@d), worker", "c.ns."+Domain)
 	harness.Prints(t, l.Laptop("waypoint", "context", "inspect"), 0, c.Addr+":9701")
-	wantAll(t, a.Run(`docker node ls --format '{{.Hostname}} {{.Status}}'`), "a Ready", "b Ready", "c Ready", "d Ready")
+	// Any three of the four machines manage the swarm.
+	const listNodes = `docker node ls --format '{{.Hostname}} {{.Status}}'`
+	nodes, err := a.Try(listNodes)
+	if err != nil {
+		nodes = b.Run(listNodes)
+	}
+	wantAll(t, nodes, "a Ready", "b Ready", "c Ready", "d Ready")
 	harness.Prints(t, d.Command("systemctl is-active waypoint-server"), 3, "inactive")
 	l.Deploy()
 
