@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -261,9 +262,7 @@ func (dial DialFunc) lookUp(ctx context.Context, host string) ([]string, error) 
 		return nil, err
 	}
 	defer conn.Close()
-	question := new(dns.Msg).SetQuestion(dns.Fqdn(host), dns.TypeA)
-	client := &dns.Client{Timeout: 10 * time.Second}
-	reply, _, err := client.ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
+	reply, err := askResolver(ctx, conn, new(dns.Msg).SetQuestion(dns.Fqdn(host), dns.TypeA))
 	if err != nil {
 		return nil, err
 	}
@@ -277,4 +276,18 @@ func (dial DialFunc) lookUp(ctx context.Context, host string) ([]string, error) 
 		return nil, fmt.Errorf("the answer %s has no address", dns.RcodeToString[reply.Rcode])
 	}
 	return ips, nil
+}
+
+// askResolver sends a question again each second, as the stub resolver of a browser does. Unbound drops an answer that
+// has taken it more than 1.9 seconds, and relies on that repetition.
+func askResolver(ctx context.Context, conn net.Conn, question *dns.Msg) (reply *dns.Msg, err error) {
+	const attempts = 10
+	client := &dns.Client{Timeout: time.Second}
+	for range attempts {
+		reply, _, err = client.ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			break
+		}
+	}
+	return reply, err
 }
