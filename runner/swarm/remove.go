@@ -26,6 +26,9 @@ func (r Removal) Lost(machine string) bool { return !r.Replaced || slices.Contai
 func (m *Member) Remove(
 	ctx context.Context, fence *deploymentpb.Fence, host string, output io.Writer,
 ) (Removal, error) {
+	if err := m.awaitLeader(ctx, output); err != nil {
+		return Removal{}, err
+	}
 	if err := awaitKnown(ctx, m.config.Engine, host, output); err != nil {
 		return Removal{}, err
 	}

@@ -104,9 +104,8 @@ func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, e
 	}
 	next, problem := v.next()
 	if problem != nil {
-		// A problem that the engine itself reports may be only an election, which needs no job.
-		mayBeElecting := v.engine.Problem != "" && m.noteDown(thisEngine, true) <= electionTime
-		return runnerpb.SwarmRole_SWARM_ROLE_NONE, !mayBeElecting, nil
+		// An election needs no job.
+		return runnerpb.SwarmRole_SWARM_ROLE_NONE, !m.mayBeElecting(v.engine), nil
 	}
 	switch {
 	case v.swarm == nil || v.engine.Inactive || v.engine.Starting:
@@ -164,10 +163,25 @@ func (m *Member) noteDown(node string, down bool) time.Duration {
 	return time.Since(m.downSince[node])
 }
 
+// mayBeElecting reports whether the engine has a problem that is so new that it may be only an election.
+func (m *Member) mayBeElecting(e *State) bool {
+	return e.Problem != "" && m.noteDown(thisEngine, true) <= electionTime
+}
+
+// awaitLeader waits for the end of an election, because the advice for a swarm that has lost its managers would harm
+// one that is only electing a leader.
+func (m *Member) awaitLeader(ctx context.Context, output io.Writer) error {
+	isDecided := func(e *State) bool { return !m.mayBeElecting(e) }
+	return await(ctx, m.config.Engine, "the swarm has a leader", output, isDecided)
+}
+
 // Run takes steps until the swarm is as it should be, and returns a message about the engine's role. The fence belongs
 // to the job that calls Run, and no other job changes the swarm in the meantime.
 func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.Writer) (string, error) {
 	for range maxSteps {
+		if err := m.awaitLeader(ctx, output); err != nil {
+			return "", err
+		}
 		v, err := m.view(ctx, fence)
 		if err != nil {
 			return "", err
