@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 	"waypoint/protocol"
 	"waypoint/runner/plugin"
 )
+
+// undoWait is how long a failed job waits for the instances that it has started again.
+const undoWait = 30 * time.Second
 
 // deployment acts on the instances of a recorded deployment, for any stage.
 type deployment struct {
@@ -90,7 +94,8 @@ func (d deployment) restore(ctx context.Context, req *plugin.RestoreRequest) err
 	return nil
 }
 
-// startAgain is undoStop for callers that only tell the user about the result.
+// startAgain is undoStop for callers that only tell the user about the result. It waits for the instances, because the
+// failed deployment may have changed the data so that they no longer start.
 func (d deployment) startAgain(ctx context.Context) {
 	if d.row.IsOver() {
 		return
@@ -99,7 +104,18 @@ func (d deployment) startAgain(ctx context.Context) {
 		d.printf("v%d does not run: %v\n", d.row.GetSequence(), err)
 		return
 	}
-	d.printf("v%d runs again\n", d.row.GetSequence())
+	version := d.row.GetSequence()
+	limit := cmp.Or(d.config.undoWait, undoWait)
+	ready, err := d.awaitReady(ctx, limit)
+	switch {
+	case err != nil:
+		d.printf("v%d was started again: %v\n", version, err)
+	case ready < int(d.row.GetInstances()):
+		d.printf("v%d was started again, but %d of %d instances are ready after %s: see \"waypoint status\"\n",
+			version, ready, d.row.GetInstances(), limit)
+	default:
+		d.printf("v%d runs again\n", version)
+	}
 }
 
 // awaitRequests waits until the deployment's instances have no more requests from the URL service and no scheduled

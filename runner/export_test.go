@@ -5,6 +5,9 @@ import "time"
 // SetReleaseWait changes how long a release waits for instances that are not ready.
 func (c *Config) SetReleaseWait(d time.Duration) { c.releaseWait = d }
 
+// SetUndoWait changes how long a failed job waits for the instances that it has started again.
+func (c *Config) SetUndoWait(d time.Duration) { c.undoWait = d }
+
 // SetAge changes how long ago the file was evaluated.
 func (p *Project) SetAge(age time.Duration) { p.loaded = time.Now().Add(-age) }
 

@@ -228,6 +228,7 @@ func (b *fixture) start(change func(*runner.Config)) (r *runner.Runner, stop fun
 	clients := b.connect("")
 	config := runner.Config{Client: clients, Name: "r", Host: "here", Slots: 1, Plugins: noopTable(), Logger: b.Logger}
 	config.SetReleaseWait(50 * time.Millisecond)
+	config.SetUndoWait(50 * time.Millisecond)
 	if change != nil {
 		change(&config)
 	}

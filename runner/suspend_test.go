@@ -72,3 +72,49 @@ func TestOnlyTheServingDeploymentRuns(t *testing.T) {
 		t.Errorf("v%d runs and v%d serves after a rollback", p.version(), b.serving())
 	}
 }
+
+// migrating is a cloud on which the second deployment stops the first one, and fails.
+type migrating struct {
+	*cloud
+	first      *plugin.Deployment
+	breaksData bool // the first deployment then no longer starts
+}
+
+func (p *migrating) on(config *runner.Config) {
+	p.cloud.on(config)
+	config.Plugins.Platforms["test"] = p
+}
+
+func (p *migrating) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
+	if p.first == nil {
+		p.first = &plugin.Deployment{ID: req.ID}
+		return p.cloud.Deploy(ctx, req)
+	}
+	p.status = []plugin.InstanceStatus{{Name: "1", State: plugin.InstanceFailed, Reason: "exited with code 3"}}
+	return &plugin.Deployed{Replaced: true}, p.Scale(ctx, &plugin.ScaleRequest{Deployment: *p.first})
+}
+
+func (*migrating) Lost() ([]string, error) { return nil, nil }
+
+func (p *migrating) Restore(ctx context.Context, _ *plugin.RestoreRequest) error {
+	if p.breaksData {
+		return nil
+	}
+	return p.Scale(ctx, &plugin.ScaleRequest{Deployment: *p.first, Instances: 1})
+}
+
+func TestAFailedDeploymentSaysWhetherTheOldOneIsReadyAgain(t *testing.T) {
+	for want, breaksData := range map[string]bool{
+		"v1 runs again\n": false,
+		"v1 was started again, but 0 of 1 instances are ready": true,
+	} {
+		b := newFixture(t, 15*time.Second, 1)
+		b.project(deployApp)
+		p := &migrating{cloud: newCloud(b), breaksData: breaksData}
+		b.start(p.on)
+		b.up(0)
+		if _, output := b.failedUp(false); !strings.Contains(output, want) {
+			t.Errorf("%q is missing in\n%s", want, output)
+		}
+	}
+}
