@@ -19,13 +19,19 @@ import (
 	"waypoint/cluster/peers"
 	"waypoint/cluster/pki"
 	"waypoint/errs"
+	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
 	"waypoint/protocol"
 )
 
-// joinLimit bounds the call to one address of a join token.
-const joinLimit = 15 * time.Second
+const (
+	// joinLimit bounds the call to one address of a join token.
+	joinLimit = 15 * time.Second
+	// joinPatience is how long a join is repeated while a server answers that it is unavailable. That is the case during
+	// an election, and while a server that has just joined catches up.
+	joinPatience = time.Minute
+)
 
 // Join asks the servers at the token's addresses in turn to add node to the cluster, each only
 // after it has proved to belong to the token's cluster. It returns what the new node must save: first
@@ -87,7 +93,7 @@ func joinIdentity(dir *datadir.Dir, tokenID string) (string, *ecdsa.PrivateKey, 
 	return nodeID, key, dir.SaveKey(der)
 }
 
-// request tries the token's addresses until one answers. A refusal is an answer.
+// request tries the token's addresses until a server accepts or refuses the join.
 func (t *JoinToken) request(
 	ctx context.Context, req *clusterpb.JoinRequest, logger hclog.Logger,
 ) (*clusterpb.JoinResponse, error) {
@@ -98,15 +104,33 @@ func (t *JoinToken) request(
 	ctx = metadata.AppendToOutgoingContext(ctx,
 		protocol.HeaderRanges, protocol.EncodeRanges(req.GetNode().GetBuild().GetRanges()),
 		protocol.HeaderRequestID, ids.New())
+	began, pause := time.Now(), backoff.New(250*time.Millisecond, 4*time.Second)
+	for {
+		resp, retry, err := t.tryEachAddress(ctx, credentials.NewTLS(tlsConfig), req, logger)
+		if !retry || time.Since(began) > joinPatience || pause.Wait(ctx) != nil {
+			return resp, err
+		}
+	}
+}
+
+// tryEachAddress asks each server at most once. retry is true if none has decided, and one has answered that it is
+// unavailable.
+func (t *JoinToken) tryEachAddress(
+	ctx context.Context, creds credentials.TransportCredentials, req *clusterpb.JoinRequest, logger hclog.Logger,
+) (resp *clusterpb.JoinResponse, retry bool, err error) {
 	var failed []string
 	for _, addr := range t.Addrs {
-		resp, err := requestFrom(ctx, addr, credentials.NewTLS(tlsConfig), req)
+		resp, err := requestFrom(ctx, addr, creds, req)
+		answered := errs.Answered(err)
+		err = errs.FromStatus(err)
 		switch errs.KindOf(err) {
 		case 0:
-			return resp, nil
+			return resp, false, nil
 		case errs.Unauthenticated, errs.PermissionDenied, errs.Invalid, errs.AlreadyExists,
 			errs.Conflict, errs.Protocol, errs.NotFound:
-			return nil, err
+			return nil, false, err
+		case errs.Unavailable:
+			retry = retry || answered
 		}
 		logger.Warn("cannot join through this server", "addr", addr, "error", err)
 		failed = append(failed, addr+": "+err.Error())
@@ -114,7 +138,7 @@ func (t *JoinToken) request(
 			break
 		}
 	}
-	return nil, errs.New(errs.Unavailable, "cannot reach a server of the join token: %s", strings.Join(failed, "; "))
+	return nil, retry, errs.New(errs.Unavailable, "cannot reach a server of the join token: %s", strings.Join(failed, "; "))
 }
 
 func requestFrom(
@@ -130,8 +154,7 @@ func requestFrom(
 		return nil, err
 	}
 	defer conn.Close()
-	resp, err := clusterpb.NewClusterClient(conn).Join(ctx, req)
-	return resp, errs.FromStatus(err)
+	return clusterpb.NewClusterClient(conn).Join(ctx, req)
 }
 
 // checkResponse checks that the cluster's response is consistent before any of it is
