@@ -244,6 +244,11 @@ func WithRequestID(ctx context.Context, id string) context.Context {
 	return context.WithValue(ctx, requestIDKey{}, id)
 }
 
+// WithRetryLimit sets how long a unary call of ctx is repeated if ctx has no deadline. The default is 15 seconds.
+func WithRetryLimit(ctx context.Context, limit time.Duration) context.Context {
+	return context.WithValue(ctx, retryLimitKey{}, limit)
+}
+
 // WithToken makes the calls of ctx use this token instead of the client's.
 func WithToken(ctx context.Context, token string) context.Context {
 	return context.WithValue(ctx, tokenKey{}, token)
@@ -264,8 +269,9 @@ func Sticky(ctx context.Context) context.Context {
 }
 
 type (
-	staleKey     struct{}
-	requestIDKey struct{}
-	tokenKey     struct{}
-	affinityKey  struct{}
+	staleKey      struct{}
+	requestIDKey  struct{}
+	retryLimitKey struct{}
+	tokenKey      struct{}
+	affinityKey   struct{}
 )

@@ -69,10 +69,14 @@ type waits struct {
 
 // limit bounds the call.
 func (u *unary) limit(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); !ok {
-		return context.WithTimeout(ctx, u.waits+u.c.tuning.unary)
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, u.c.tuning.longest)
 	}
-	return context.WithTimeout(ctx, u.c.tuning.longest)
+	limit := u.c.tuning.unary
+	if chosen, ok := ctx.Value(retryLimitKey{}).(time.Duration); ok {
+		limit = min(chosen, u.c.tuning.longest)
+	}
+	return context.WithTimeout(ctx, u.waits+limit)
 }
 
 // unary is a unary call with all its tries.

@@ -22,6 +22,10 @@ import (
 const (
 	maxOutput     = 1 << 20   // bytes of an attempt's output that are kept, half from each end
 	maxStoredZstd = 384 << 10 // bytes of compressed output, which must fit into one log entry
+
+	// jobRetryLimit is how long a job repeats a call to the cluster. The lease ends a job earlier if the cluster is gone.
+	// A series of short leaderships, however, renews the lease and may still commit nothing.
+	jobRetryLimit = time.Minute
 )
 
 // attemptKey identifies an attempt.
@@ -153,7 +157,8 @@ func (a *attempt) run(ctx context.Context) {
 	var err error
 	select {
 	case <-a.confirmed:
-		err = task.Protect(func() error { return newOperation(a).run(client.WithToken(ctx, a.assign.GetToken())) })
+		jobCtx := client.WithRetryLimit(client.WithToken(ctx, a.assign.GetToken()), jobRetryLimit)
+		err = task.Protect(func() error { return newOperation(a).run(jobCtx) })
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
