@@ -7,9 +7,25 @@ primary_host() { sql --command='SHOW primary_conninfo' | grep -oP '\bhost=\K\S+'
 maintain() {
 	local primary
 	link_tags # for a member that has run since before release 0.3
-	[[ -e $data/standby.signal ]] && primary=$(primary_host 2>/dev/null) || return 0
+	[[ -e $data/standby.signal ]] || return 0
+	if ! primary=$(primary_host 2>/dev/null); then
+		request_missing_wal 2>/dev/null || true # The primary may be away too.
+		return 0
+	fi
 	clone_if_behind "$primary"
 	[[ -n $bucket && -z $predecessor ]] || mirror_backups "$primary"
+}
+
+# request_missing_wal makes the primary write WAL if this replica waits for a position that the primary has not reached.
+# After a rewind, a replica takes no connections until it has replayed up to where the primary was to put its next record.
+# Just after a switch of segments, as at the end of a backup, an idle primary never gets there.
+request_missing_wal() {
+	local primary needed
+	primary=$(postgres -C primary_conninfo -D "$data" | grep -oP '\bhost=\K\S+') || return
+	needed=$(LC_ALL=C pg_controldata "$data" | sed -n 's/^Minimum recovery ending location: *//p') || return
+	PGPASSWORD=$admin_password sql --host="$primary" --set=needed="$needed" <<-'EOS'
+		SELECT 'CHECKPOINT' WHERE pg_current_wal_flush_lsn() < :'needed' \gexec
+	EOS
 }
 
 # clone_if_behind PRIMARY copies the primary's data again if that has dropped the WAL which this replica needs next.

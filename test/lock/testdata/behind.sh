@@ -1,12 +1,5 @@
-# Runs after the functions of sessions.sh and replica.sh. It lets a replica on 127.0.0.1 fall behind a primary on 127.0.0.2, in
-# the current directory, and prints for each situation whether the replica would copy the primary's data again.
-set -euo pipefail
-export PGHOST=127.0.0.1 PGUSER=postgres PGDATABASE=postgres
-# shellcheck disable=SC2034 # those functions use them
-config= data=replica MEMBER=replica admin_password= replication_password=
-
-sql() { maintenance psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 "$@"; }
-on_primary() { sql --host=127.0.0.2 --command="$1" >/dev/null; }
+# Runs after pair.sh. It lets the replica fall behind, and prints for each situation whether it would copy the primary's data
+# again.
 scope() { :; }
 patronictl() { decision=clones; }
 
@@ -16,12 +9,6 @@ report() {
 	echo "$1: $decision"
 }
 
-start() { pg_ctl start --silent --pgdata="$1" --log="$1.log" --options="-h $2 -k '' -c fsync=off -c wal_keep_size=1GB"; }
-
-stop() { pg_ctl stop --silent --mode=immediate --pgdata="$1" || true; }
-
-trap 'stop primary; stop replica' EXIT
-initdb --no-sync --no-locale --auth=trust --username=postgres --wal-segsize=1 primary >/dev/null
 start primary 127.0.0.2
 on_primary 'CREATE ROLE replicator LOGIN REPLICATION'
 pg_ctl stop --silent --pgdata=primary
