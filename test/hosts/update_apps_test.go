@@ -20,13 +20,15 @@ import (
 // damageDone is what a harmful version prints before it crashes.
 const damageDone = "the rows and the files are deleted"
 
-// harmfulWordPress replaces the image in the Compose file. The version answers requests for a moment.
+// harmfulWordPress replaces the image in the Compose file. The version answers requests for a moment. SHORTINIT
+// keeps WordPress from starting its cron, whose DNS lookup can outlast the verification in an offline fork.
 const harmfulWordPress = `image: wordpress:6
     command:
       - sh
       - -c
       - |
-        echo '<?php require "wp-load.php"; echo $$wpdb->query("TRUNCATE wp_posts") ? "gone" : "";' >damage.php
+        echo '<?php define("SHORTINIT", true); require "wp-load.php";' >damage.php
+        echo 'echo $$wpdb->query("TRUNCATE wp_posts") ? "gone" : "";' >>damage.php
         apache2-foreground &
         until wget -qO- http://127.0.0.1/damage.php | grep -q gone; do sleep 0.2; done
         rm -rf wp-content/uploads
