@@ -157,6 +157,11 @@ func (f *Fixture) Apply(ctx context.Context, cmd *commandpb.Command) (*commandpb
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.applyUnlessRefused(cmd)
+}
+
+// applyUnlessRefused is applyLocked after the hook of OnApply.
+func (f *Fixture) applyUnlessRefused(cmd *commandpb.Command) (*commandpb.Result, error) {
 	if f.applied != nil {
 		if err := f.applied(cmd); err != nil {
 			return nil, err
@@ -199,7 +204,23 @@ func (f *Fixture) mustApply(cmd *commandpb.Command) *commandpb.Result {
 // if it is refused.
 func (f *Fixture) Do(kind commandpb.Kind) *commandpb.Result {
 	f.t.Helper()
-	return f.mustApply(&commandpb.Command{RequestId: ids.New(), TokenId: commandpb.NodeTokenID(f.NodeID), Kind: kind})
+	return f.mustApply(f.asNode(kind))
+}
+
+func (f *Fixture) asNode(kind commandpb.Kind) *commandpb.Command {
+	return &commandpb.Command{RequestId: ids.New(), TokenId: commandpb.NodeTokenID(f.NodeID), Kind: kind}
+}
+
+// applyTogether applies commands with no other one between them, and fails the test if one is refused.
+func (f *Fixture) applyTogether(cmds ...*commandpb.Command) {
+	f.t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, cmd := range cmds {
+		if _, err := f.applyUnlessRefused(cmd); err != nil {
+			f.t.Fatalf("apply %T: %v", cmd.GetKind(), err)
+		}
+	}
 }
 
 // Lead is Do for the commands that only tasks of the leader may send.
@@ -277,7 +298,7 @@ func (f *Fixture) Job(spec *jobpb.Spec) (*deploymentpb.Fence, string) {
 	runner := ids.New()
 	job := ids.New()
 	secret := token.New()
-	f.Do(&commandpb.Command_RunnerAttach{RunnerAttach: &commandpb.RunnerAttach{Runner: &runnerpb.Runner{
+	attach := f.asNode(&commandpb.Command_RunnerAttach{RunnerAttach: &commandpb.RunnerAttach{Runner: &runnerpb.Runner{
 		Id:         runner,
 		Name:       runner,
 		Host:       runner,
@@ -289,12 +310,14 @@ func (f *Fixture) Job(spec *jobpb.Spec) (*deploymentpb.Fence, string) {
 	}}})
 	spec = proto.CloneOf(spec)
 	spec.Target = &jobpb.Target{RunnerId: runner}
-	f.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: job, Spec: spec}})
-	f.Lead(&commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{
+	submit := f.asNode(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: job, Spec: spec}})
+	assign := &commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{
 		Id:         job,
 		RunnerId:   runner,
 		Credential: &jobpb.Credential{SecretHash: secret.Hash()},
-	}})
+	}}
+	// In between, a registry would detach the runner, which has no stream, and a scheduler would assign the job.
+	f.applyTogether(attach, submit, &commandpb.Command{Term: term, Kind: assign})
 	return &deploymentpb.Fence{JobId: job, Attempt: 1}, secret.Text(commandpb.JobTokenID(job, 1))
 }
 
