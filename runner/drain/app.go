@@ -63,7 +63,7 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 			continue
 		}
 		// A task that still runs is waited for, like the job that runs it.
-		if engine.IsOver(s, ofService[s.ID]) && !slices.ContainsFunc(ofService[s.ID], stays) {
+		if engine.IsOver(s, ofService[s.ID]) && !slices.ContainsFunc(ofService[s.ID], engine.TaskStays) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%s v%s",
@@ -170,7 +170,7 @@ func (a *app) look(ctx context.Context) (layout, error) {
 // isReady reports whether a task is ready as far as the swarm knows.
 func isReady(t swarm.Task) bool {
 	status, _ := engine.SlotStatus([]swarm.Task{t}, time.Now())
-	return stays(t) && status.State == plugin.InstanceReady
+	return engine.TaskStays(t) && status.State == plugin.InstanceReady
 }
 
 // startReplacements gives the service one more replica for each task on the paused node, and waits until the new

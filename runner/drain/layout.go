@@ -32,15 +32,11 @@ func newLayout(tasks []swarm.Task, nodes []swarm.Node) layout {
 			continue
 		}
 		l.unfinished[t.NodeID]++
-		if stays(t) {
+		if engine.TaskStays(t) {
 			l.staying[t.NodeID]++
 		}
 	}
 	return l
-}
-
-func stays(t swarm.Task) bool {
-	return t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady
 }
 
 // readyBeside returns how many instances are ready on all nodes but one.

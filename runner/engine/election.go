@@ -85,6 +85,14 @@ func (m Managers) ServiceList(
 	return withLeader(ctx, func() (client.ServiceListResult, error) { return m.api.ServiceList(ctx, options) })
 }
 
+// ServiceInspect returns a service as it is now.
+func (m Managers) ServiceInspect(ctx context.Context, id string) (swarm.Service, error) {
+	found, err := withLeader(ctx, func() (client.ServiceInspectResult, error) {
+		return m.api.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
+	})
+	return found.Service, err
+}
+
 // ServiceRemove removes a service.
 func (m Managers) ServiceRemove(
 	ctx context.Context, id string, options client.ServiceRemoveOptions,

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -123,83 +122,6 @@ func (s *Service) awaitReaper(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// askAgainAfter is how long a swarm gets to tell surplus tasks to end. The swarm tries that only once for each change
-// of the service, and fails if a task changes at that moment, as a starting task does.
-const askAgainAfter = 2 * time.Second
-
-// Resize changes the number of replicas, and waits until the surplus tasks have ended. It also gives the service the
-// labels in s.Spec, and ends what Restrict has begun.
-func (s *Service) Resize(ctx context.Context, replicas int) error {
-	change := func(spec *swarm.ServiceSpec) {
-		wasStopped := replicasOf(spec) == 0
-		count := uint64(replicas)
-		if spec.Labels[LabelMoving] != "" {
-			Restriction{}.applyTo(spec)
-		}
-		spec.Labels = maps.Clone(s.Spec.Labels)
-		delete(spec.Labels, LabelMoving)
-		spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &count}}
-		if wasStopped && replicas > 0 {
-			// The services of release 0.2 do not require their volumes. They are changed only while they are stopped,
-			// because the change would restart running tasks.
-			RequireVolumes(spec)
-		}
-	}
-	// Visitors may be waiting for the next version, and the swarm has no events for tasks.
-	pause := backoff.New(50*time.Millisecond, 100*time.Millisecond)
-	var askedAt time.Time
-	mustAsk := true
-	for {
-		if mustAsk {
-			err := s.Engine.Managers.ChangeService(ctx, s.ID, change)
-			if errdefs.IsNotFound(err) && replicas == 0 {
-				return nil
-			}
-			if err != nil {
-				return errs.New(errs.Unavailable, "change service %s to %d instances: %w", s.Spec.Name, replicas, err)
-			}
-			askedAt = time.Now()
-		}
-		unfinished, staying, err := s.countUnfinished(ctx)
-		if err != nil || unfinished <= replicas {
-			return err
-		}
-		mustAsk = staying > replicas && time.Since(askedAt) > askAgainAfter
-		if pause.Wait(ctx) != nil {
-			return errs.New(errs.Canceled, "wait until %d instances of service %s have ended: %w",
-				unfinished-replicas, s.Spec.Name, context.Cause(ctx))
-		}
-	}
-}
-
-// countUnfinished returns the number of tasks that have not ended, and how many of these tasks the swarm has not told
-// to end. Tasks on machines that are down do not count, because nobody knows when they end.
-func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int, err error) {
-	tasks, err := s.Tasks(ctx)
-	if err != nil {
-		return 0, 0, err
-	}
-	nodes, err := s.Engine.Managers.Nodes(ctx)
-	if err != nil {
-		return 0, 0, err
-	}
-	down := map[string]bool{}
-	for _, n := range nodes {
-		down[n.ID] = n.Status.State == swarm.NodeStateDown
-	}
-	for _, t := range tasks {
-		neverStarts := t.NodeID == "" && t.DesiredState == swarm.TaskStateShutdown
-		if TaskEnded(&t) || down[t.NodeID] || neverStarts {
-			continue
-		}
-		unfinished++
-		if t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady {
-			staying++
-		}
-	}
-	return unfinished, staying, nil
 }
 
 // Tasks returns the containers that the swarm runs, is to run or has run for the service.

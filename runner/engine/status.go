@@ -134,6 +134,11 @@ func TaskEnded(t *swarm.Task) bool {
 	return false
 }
 
+// TaskStays reports whether the swarm wants a task to run, now or after the delay of a restart.
+func TaskStays(t swarm.Task) bool {
+	return t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady
+}
+
 // willRestart reports whether the swarm starts a new task in place of a task that has ended.
 func willRestart(t *swarm.Task) bool {
 	policy := t.Spec.RestartPolicy

@@ -75,6 +75,7 @@ func TestServices(t *testing.T) {
 	t.Run("volumes of another machine", func(t *testing.T) { testProbe(newFixture(t)) })
 	t.Run("other swarm", testServiceOfAnotherSwarm)
 	t.Run("scale", func(t *testing.T) { testResizedService(newFixture(t)) })
+	t.Run("waiting task", func(t *testing.T) { testChangeWhileATaskWaits(newFixture(t)) })
 	t.Run("election", func(t *testing.T) { testElection(newFixture(t)) })
 	t.Run("tag", func(t *testing.T) { testServiceOfATag(newFixture(t)) })
 	t.Run("chosen build", func(t *testing.T) { testChosenBuild(newFixture(t)) })
@@ -302,6 +303,38 @@ func testResizedService(b *fixture) {
 			b.Fatalf("%s: %v", step.name, err)
 		}
 		b.awaitRunning(d, step.want)
+	}
+}
+
+// testChangeWhileATaskWaits changes a service while one task runs and another one finds no node.
+func testChangeWhileATaskWaits(b *fixture) {
+	d, _ := b.deploy(b.request(b.build(forever, nil), replicas(1)))
+	b.awaitRunning(d, 1)
+	ofDeployment := "--filter=label=" + engine.LabelDeployment + "=" + d.ID
+	running := dockerd.Docker(b, "ps", "--quiet", ofDeployment)
+	services, err := b.engine().Services(b.Context(), map[string]string{engine.LabelDeployment: d.ID})
+	must.NoError(b, err)
+	s := services[0]
+	awaitRefusals := func(count int) {
+		wait.For(b.T, timeout, fmt.Sprintf("%d tasks without a node", count), func() bool {
+			refusals := dockerd.Docker(b, "service", "ps", "--filter=desired-state=running", "--format={{.Error}}", s.ID)
+			return strings.Count(refusals, "no suitable node") == count
+		})
+	}
+
+	node := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}")
+	dockerd.Docker(b, "node", "update", "--availability=pause", node)
+	defer dockerd.Docker(b, "node", "update", "--availability=active", node)
+	must.NoError(b, s.Resize(b.Context(), 2))
+	awaitRefusals(1)
+	// The new task makes the scheduler look at the older one again.
+	must.NoError(b, s.Resize(b.Context(), 3))
+	awaitRefusals(2)
+
+	dockerd.Docker(b, "node", "update", "--availability=active", node)
+	b.awaitRunning(d, 3)
+	if now := dockerd.Docker(b, "ps", "--quiet", ofDeployment); !strings.Contains(now, running) {
+		b.Errorf("the running container %s was replaced; now there are:\n%s", running, now)
 	}
 }
 
