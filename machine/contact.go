@@ -9,15 +9,35 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/link"
 	"waypoint/internal/task"
+	"waypoint/machine/deadconn"
+	"waypoint/machine/docker"
 )
 
 // contactInterval is the time between two calls at the other machines, and how long each may take. No machine reboots
 // faster.
 const contactInterval = 2 * time.Second
+
+// managerPort is the port of the swarm's managers.
+const managerPort = 2377
+
+// newReaper returns a reaper for the containers in the swarm's networks, and for Docker's own connections to managers.
+// The swarm's leader would keep its connection to a lost manager, on which Linux repeats packets up to two minutes
+// apart. So long, a manager that has returned would not hear from the leader.
+func newReaper(logger hclog.Logger) *deadconn.Reaper {
+	overlays := &docker.Overlays{}
+	swarm := deadconn.Namespace{Name: "the swarm", Path: "/proc/self/ns/net", Ports: []uint16{managerPort}}
+	namespaces := func(ctx context.Context) ([]deadconn.Namespace, error) {
+		containers, err := overlays.Namespaces(ctx)
+		return append(containers, swarm), err
+	}
+	return deadconn.New(deadconn.Config{Namespaces: namespaces, Timing: deadconn.DefaultTiming(), Logger: logger})
+}
 
 // contact is what the service knows about one address of another machine.
 type contact struct {
@@ -28,8 +48,8 @@ type contact struct {
 	isDown, isIsolated bool
 }
 
-// watchContacts has the connections of containers checked whenever the contact with another machine changes, and at
-// the start, when a change may have been missed. The service calls at the machines itself, because the servers may be
+// watchContacts has the reaper check its connections whenever the contact with another machine changes, and at the
+// start, when a change may have been missed. The service calls at the machines itself, because the servers may be
 // away, and watch machines only while there are volumes with copies.
 func (s *Service) watchContacts(ctx context.Context) error {
 	ticker := time.NewTicker(contactInterval)

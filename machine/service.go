@@ -24,7 +24,6 @@ import (
 	"waypoint/internal/confined"
 	"waypoint/internal/task"
 	"waypoint/machine/deadconn"
-	"waypoint/machine/docker"
 	"waypoint/machine/firewall"
 	"waypoint/machine/guard"
 	"waypoint/machine/incident"
@@ -131,15 +130,13 @@ type keeper struct {
 
 // New returns a service. It changes nothing yet.
 func New(cfg Config) *Service {
-	overlays := &docker.Overlays{}
-	reaping := deadconn.Config{Namespaces: overlays.Namespaces, Timing: deadconn.DefaultTiming(), Logger: cfg.Logger}
 	incidents := incident.NewLog(cfg.Logger)
 	return &Service{
 		cfg:          cfg,
 		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
 		store:        store{dir: cfg.Dir},
 		ready:        make(chan struct{}),
-		reaper:       deadconn.New(reaping),
+		reaper:       newReaper(cfg.Logger),
 		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
 		incidents:    incidents,
 		limits:       limits.New(cfg.Dir, incidents, cfg.Logger),

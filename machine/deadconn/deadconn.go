@@ -1,6 +1,6 @@
-// Package deadconn aborts the TCP connections of containers whose other end is gone. A machine that loses power closes
-// no connection. Linux then retransmits for a quarter of an hour, and never ends an idle connection, so an app without
-// timeouts hangs although its database runs again elsewhere.
+// Package deadconn aborts TCP connections whose other end is gone, in chosen network namespaces. A machine that loses
+// power closes no connection. Linux then retransmits for a quarter of an hour, and never ends an idle connection, so an
+// app without timeouts hangs although its database runs again elsewhere.
 //
 // Each connection is judged only by whether its own packets are answered, and an idle one gets keepalives so that it
 // has packets. Addresses prove nothing: the swarm gives those of a lost machine to new containers, and a virtual
@@ -11,6 +11,7 @@ package deadconn
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,14 +25,23 @@ import (
 	"waypoint/internal/task"
 )
 
-// Namespace is the network namespace of a container.
+// Namespace is a network namespace, with the connections in it that are checked. All others are left alone.
 type Namespace struct {
-	// Name names the container in the log.
+	// Name names the owner of the connections in the log, such as a container.
 	Name string
 	// Path is a file that refers to the namespace.
 	Path string
-	// Subnets have the remote addresses whose connections are checked. All other connections are left alone.
+	// Subnets have the remote addresses whose connections are checked.
 	Subnets []netip.Prefix
+	// Ports are the remote ports whose connections are checked, at any address.
+	Ports []uint16
+}
+
+// covers reports whether a socket's connection is checked.
+func (n Namespace) covers(s socket) bool {
+	hasRemote := func(subnet netip.Prefix) bool { return subnet.Contains(s.remote) }
+	port := binary.BigEndian.Uint16(s.id.RemotePort[:])
+	return slices.ContainsFunc(n.Subnets, hasRemote) || slices.Contains(n.Ports, port)
 }
 
 // Timing says how often connections are checked, and when they are dead.
@@ -133,14 +143,13 @@ func (r *Reaper) check(n Namespace, known records) records {
 	now := time.Now()
 	sockets, err := listSockets(n.Path)
 	if err != nil {
-		r.warn(err, "container", n.Name)
+		r.warn(err, "of", n.Name)
 		return known
 	}
 	next := records{}
 	var dead, idle []socket
 	for _, s := range sockets {
-		hasRemote := func(subnet netip.Prefix) bool { return subnet.Contains(s.remote) }
-		if !slices.ContainsFunc(n.Subnets, hasRemote) {
+		if !n.covers(s) {
 			continue
 		}
 		record := known[s.id].update(s, now)
@@ -153,9 +162,9 @@ func (r *Reaper) check(n Namespace, known records) records {
 		}
 		next[s.id] = record
 	}
-	r.warn(r.abort(n, dead), "container", n.Name)
+	r.warn(r.abort(n, dead), "of", n.Name)
 	if err := enableKeepalive(n.Path, idle, r.cfg.Timing); err != nil {
-		r.warn(fmt.Errorf("turn on keepalives: %w", err), "container", n.Name)
+		r.warn(fmt.Errorf("turn on keepalives: %w", err), "of", n.Name)
 	}
 	return next
 }
@@ -178,7 +187,7 @@ func (r *Reaper) abort(n Namespace, dead []socket) error {
 	}
 	slices.Sort(remotes)
 	r.cfg.Logger.Info("aborted connections that got no answers",
-		"container", n.Name, "count", len(dead), "to", slices.Compact(remotes))
+		"of", n.Name, "count", len(dead), "to", slices.Compact(remotes))
 	return nil
 }
 

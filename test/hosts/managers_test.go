@@ -25,3 +25,29 @@ func TestAWorkerBecomesAManagerWithoutTheMachineThatItHasJoined(t *testing.T) {
 		return err
 	})
 }
+
+func TestTheSwarmsLeaderGivesUpItsConnectionToALostManager(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	leader := l.Machine(swarmLeader(l))
+	lost := without([]string{"a", "b", "c"}, []string{leader.Name})[0]
+	addr := leader.Run("docker node inspect --format '{{.ManagerStatus.Addr}}' " + lost)
+	listConnections := "ss --no-header --tcp --numeric state established dst " + addr
+	if leader.Run(listConnections) == "" {
+		t.Fatalf("the leader has no connection to %s", addr)
+	}
+
+	l.PowerOff(lost)
+	l.Until(time.Minute, func() error {
+		connections, err := leader.Try(listConnections)
+		if err == nil && connections != "" {
+			err = fmt.Errorf("the leader still has:\n%s", connections)
+		}
+		return err
+	})
+
+	l.PowerOn(lost)
+	booted := time.Now()
+	swarmLeader(l)
+	t.Logf("the swarm is whole %s after the boot", time.Since(booted).Round(time.Second))
+}
