@@ -159,11 +159,8 @@ func makeImage(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	format := exec.CommandContext(ctx, mkfs,
-		"--quiet", "--nodiscard", "--metadata=dup", "--label=waypoint", unfinished)
-	output, err := format.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("mkfs.btrfs: %w: %s", err, bytes.TrimSpace(output))
+	if err := format(ctx, mkfs, unfinished); err != nil {
+		return err
 	}
 	if err := file.Sync(); err != nil {
 		return err
@@ -172,6 +169,24 @@ func makeImage(ctx context.Context, cfg Config) error {
 		return err
 	}
 	return atomicfile.SyncDir(dir)
+}
+
+// formatAttempts is how often mkfs.btrfs may run for one image.
+const formatAttempts = 5
+
+// format runs mkfs.btrfs on a file. Before it writes, the program looks at all mounted loop devices, and gives up if
+// one of them is detached at that moment. Only its message tells, and it then runs again.
+func format(ctx context.Context, mkfs, file string) error {
+	for attempt := 1; ; attempt++ {
+		cmd := exec.CommandContext(ctx, mkfs, "--quiet", "--nodiscard", "--metadata=dup", "--label=waypoint", file)
+		output, err := cmd.CombinedOutput()
+		if err == nil {
+			return nil
+		}
+		if attempt == formatAttempts || !bytes.Contains(output, []byte("cannot check mount status")) {
+			return fmt.Errorf("mkfs.btrfs: %w: %s", err, bytes.TrimSpace(output))
+		}
+	}
 }
 
 // allocate gives each of the first bytes of a file its place on the disk, so that no write to them can fail for lack
