@@ -1,9 +1,11 @@
 package docker
 
 import (
-	"fmt"
+	"net/netip"
+	"reflect"
 	"testing"
 
+	"waypoint/machine/deadconn"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -17,16 +19,20 @@ func TestOnlyContainersInTheSwarmsNetworksAreFound(t *testing.T) {
 		dockerd.Docker(t, "run", "--detach", "--name="+name, "--network="+network, "busybox", "sleep", "600")
 		t.Cleanup(func() { dockerd.Docker(t, "rm", "--force", name) })
 	}
-	want := dockerd.Docker(t, "inspect", "--format=[{web {{.NetworkSettings.SandboxKey}} [192.0.2.0/24]}]", "web")
+	want := []deadconn.Namespace{{
+		Name:    "web",
+		Path:    dockerd.Docker(t, "inspect", "--format={{.NetworkSettings.SandboxKey}}", "web"),
+		Subnets: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")},
+	}}
 	found, err := overlays.Namespaces(t.Context())
 	must.NoError(t, err)
-	if fmt.Sprint(found) != want {
-		t.Errorf("found %v, want %s", found, want)
+	if !reflect.DeepEqual(found, want) {
+		t.Errorf("found %v, want %v", found, want)
 	}
 
 	engine := overlays.Engine
 	overlays.Engine.Host = "unix://" + t.TempDir() + "/none"
-	if found, err := overlays.Namespaces(t.Context()); err == nil || fmt.Sprint(found) != want {
+	if found, err := overlays.Namespaces(t.Context()); err == nil || !reflect.DeepEqual(found, want) {
 		t.Errorf("without an answer of the engine, found %v: %v", found, err)
 	}
 
