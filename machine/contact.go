@@ -28,7 +28,7 @@ const managerPort = 2377
 
 // newReaper returns a reaper for the containers in the swarm's networks, and for Docker's own connections to managers.
 // The swarm's leader would keep its connection to a lost manager, on which Linux repeats packets up to two minutes
-// apart. So long, a manager that has returned would not hear from the leader.
+// apart. Until the next packet, a manager that has returned would not hear from the leader.
 func newReaper(logger hclog.Logger) *deadconn.Reaper {
 	overlays := &docker.Overlays{}
 	swarm := deadconn.Namespace{Name: "the swarm", Path: "/proc/self/ns/net", Ports: []uint16{managerPort}}

@@ -136,7 +136,7 @@ func processesIn(path string) ([]int, error) {
 		}
 	}
 	if len(pids) == 0 && refusal != nil {
-		return nil, fmt.Errorf("find the container's processes, which needs CAP_SYS_PTRACE: %w", refusal)
+		return nil, fmt.Errorf("find the processes in the network namespace, which needs CAP_SYS_PTRACE: %w", refusal)
 	}
 	return pids, nil
 }

@@ -143,11 +143,11 @@ func inNamespace(path string, fn func() error) error {
 		if errors.Is(err, unix.EINVAL) {
 			return fs.ErrNotExist // The file remains for a while after its namespace was unmounted.
 		}
-		return fmt.Errorf("enter the container's network, which the unit must allow with RestrictNamespaces=net: %w", err)
+		return fmt.Errorf("enter the network namespace, which the unit must allow with RestrictNamespaces=net: %w", err)
 	}
 	failure := fn()
 	if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
-		return fmt.Errorf("leave the container's network: %w", err)
+		return fmt.Errorf("leave the network namespace: %w", err)
 	}
 	runtime.UnlockOSThread()
 	return failure
