@@ -125,8 +125,9 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 
 // RunHelper runs the helper that the arguments name, and reports whether they name one. Platforms use these helpers
 // beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see grantFiles), "--fresh-hosts"
-// (see hosts.CheckFresh), and "--copy FROM TO" and "--clone FROM TO" (see package copytree). The entrypoint itself
-// starts the two helpers of package sidecar. The helpers in volume.go are for "waypoint volume cp".
+// (see hosts.CheckFresh), "--hold LIMIT DELAY" (see hold), and "--copy FROM TO" and "--clone FROM TO" (see package
+// copytree). The entrypoint itself starts the two helpers of package sidecar. The helpers in volume.go are for
+// "waypoint volume cp".
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":
@@ -147,6 +148,10 @@ func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 		return true, stageFiles(args[1], args[2])
 	case len(args) == 5 && args[0] == "--swap":
 		return true, swapFiles(args[1], args[2], args[3], args[4] != "")
+	case len(args) == 3 && args[0] == "--hold":
+		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+		defer stop()
+		return true, hold(ctx, args[1], args[2])
 	case len(args) > 2 && args[0] == "--relay":
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 		defer stop()

@@ -90,7 +90,8 @@ func deployService(
 	if err := storage.GatherCopies(ctx, s.Service, s.copies); err != nil {
 		return false, err
 	}
-	if err := s.pullAhead(ctx, req, image); err != nil {
+	defer removePulls(context.WithoutCancel(ctx), e, req.App)
+	if err := s.prepareMachine(ctx, req, image); err != nil {
 		return false, err
 	}
 	return s.run(ctx, req.Output, s.snapshot)

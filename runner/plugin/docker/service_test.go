@@ -69,6 +69,7 @@ func TestServices(t *testing.T) {
 	t.Run("image without a command", func(t *testing.T) { testServiceOfABareImage(newFixture(t)) })
 	t.Run("preview", func(t *testing.T) { testServiceOfAPreview(newFixture(t), image) })
 	t.Run("prepared", func(t *testing.T) { testPreparedService(newFixture(t)) })
+	t.Run("network between versions", func(t *testing.T) { testNetworkOutlastsTheOldVersion(newFixture(t), image) })
 	t.Run("read-only with files", func(t *testing.T) { testReadOnlyServiceWithFiles(newFixture(t)) })
 	t.Run("crash", func(t *testing.T) { testCrashingService(newFixture(t)) })
 	t.Run("missing directory", func(t *testing.T) { testMissingDirectory(newFixture(t), image, true) })
