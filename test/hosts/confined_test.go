@@ -15,8 +15,17 @@ import (
 const linkLocal = "169.254.77.7"
 
 // probeScript prints a line with its argument, and with the names of what it reaches. Bash and busybox can run it.
-const probeScript = `try() {
-	if [ -n "$BASH" ]; then timeout 4 bash -c "</dev/tcp/$2/$3"; else timeout 4 nc "$2" "$3" -e true; fi 2>/dev/null && echo "$1"
+//
+// An app waits longer. It counts as confined until the machine service has asked Docker about all confined containers
+// that are starting, which takes seconds after a boot.
+const probeScript = `limit=4
+if [ "$1" = app ]; then limit=20; fi
+try() {
+	if [ -n "$BASH" ]; then
+		timeout $limit bash -c "</dev/tcp/$2/$3"
+	else
+		timeout $limit nc "$2" "$3" -e true
+	fi 2>/dev/null && echo "$1"
 }
 echo "$1" reaches $({
 	try link-local ` + linkLocal + ` 8080 &
