@@ -42,5 +42,13 @@ func Releases() []ReleaseRow {
 			Changes: "With node version 6, damaged copies of volumes are rebuilt, " +
 				"and a site chooses which of its answers wait for a copy.",
 		},
+		{
+			Name:       "0.5",
+			API:        Span{1, 1},
+			Entrypoint: Span{1, 1},
+			Node:       Span{1, 7},
+			Changes: "With node version 7, uploads, backups and drains wait or are refused " +
+				"while a workspace is updated, restored or imported.",
+		},
 	}, linkedReleases()...)
 }
