@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"waypoint/machine/btrfs"
 	"waypoint/machine/btrfs/btrfstest"
@@ -30,10 +29,18 @@ func kernelGathersSnapshots(t *testing.T) bool {
 	return btrfs.IsAtLeast(string(release), 6, 6)
 }
 
-func testSnapshotTogether(t *testing.T, count int) {
+// counters are volumes with a file each, to which a program writes rising numbers in turn.
+type counters struct {
+	t     *testing.T
+	parts []*btrfs.Part
+	files []*os.File
+	next  int // number
+	calls int // of SnapshotTogether
+}
+
+func newCounters(t *testing.T, count int) *counters {
 	store := open(t, btrfstest.New(t))
-	var parts []*btrfs.Part
-	var files []*os.File
+	c := &counters{t: t}
 	for i := range count {
 		v := store.Volume(fmt.Sprint("volume-", i))
 		must.NoError(t, v.MakeLive(1, ""))
@@ -41,46 +48,75 @@ func testSnapshotTogether(t *testing.T, count int) {
 		must.NoError(t, err)
 		t.Cleanup(func() { file.Close() })
 		must.NoError(t, file.Truncate(8))
-		files = append(files, file)
-		parts = append(parts, &btrfs.Part{Volume: v, Generation: 1, Name: "first"})
+		c.files = append(c.files, file)
+		c.parts = append(c.parts, &btrfs.Part{Volume: v, Generation: 1, Name: "first"})
 	}
+	return c
+}
+
+func (c *counters) write() error {
+	file := c.files[c.next%len(c.files)]
+	_, err := file.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(c.next)), 0)
+	c.next++
+	return errors.Join(err, file.Sync())
+}
+
+// snapshot calls SnapshotTogether, and fails the test if that wrongly reports one instant. It returns the highest number.
+func (c *counters) snapshot() (highest uint64, isOneInstant bool) {
+	isOneInstant = btrfs.SnapshotTogether(c.parts)
+	c.calls++
+	var numbers []uint64
+	for i, p := range c.parts {
+		must.NoError(c.t, p.Err)
+		newest := p.Since
+		if p.IsTaken {
+			newest = p.Name
+		}
+		data, err := os.ReadFile(filepath.Join(p.Volume.SnapshotPath(newest), "counter"))
+		must.NoError(c.t, err)
+		numbers = append(numbers, binary.BigEndian.Uint64(data))
+		c.parts[i] = &btrfs.Part{Volume: p.Volume, Generation: 1, Since: newest, Name: fmt.Sprint(c.calls)}
+	}
+	if isOneInstant && slices.Max(numbers)-slices.Min(numbers) >= uint64(len(numbers)) {
+		c.t.Errorf("the snapshots of one instant have the numbers %v", numbers)
+	}
+	return slices.Max(numbers), isOneInstant
+}
+
+func testSnapshotTogether(t *testing.T, count int) {
+	c := newCounters(t, count)
+	// While the program pauses, each call must give one instant, however many volumes have changed.
+	for changed := 1; changed <= count; changed++ {
+		for range changed {
+			must.NoError(t, c.write())
+		}
+		if highest, isOneInstant := c.snapshot(); !isOneInstant || highest != uint64(c.next-1) {
+			t.Errorf("in a pause after the number %d, the snapshots have %d; one instant: %t", c.next-1, highest, isOneInstant)
+		}
+	}
+
 	var program sync.WaitGroup
 	t.Cleanup(program.Wait)
 	program.Go(func() {
-		for n := 0; t.Context().Err() == nil; n++ {
-			_, err := files[n%count].WriteAt(binary.BigEndian.AppendUint64(nil, uint64(n)), 0)
-			if err := errors.Join(err, files[n%count].Sync()); err != nil {
+		for t.Context().Err() == nil {
+			if err := c.write(); err != nil {
 				t.Error(err)
 				return
 			}
 		}
 	})
-	const rounds = 20
-	var instants int
-	began := time.Now()
-	for round := range rounds {
-		isOneInstant := btrfs.SnapshotTogether(parts)
-		var counters []uint64
-		for i, p := range parts {
-			must.NoError(t, p.Err)
-			newest := p.Since
-			if p.IsTaken {
-				newest = p.Name
-			}
-			data, err := os.ReadFile(filepath.Join(p.Volume.SnapshotPath(newest), "counter"))
-			must.NoError(t, err)
-			counters = append(counters, binary.BigEndian.Uint64(data))
-			parts[i] = &btrfs.Part{Volume: p.Volume, Generation: 1, Since: newest, Name: fmt.Sprint(round)}
-		}
-		if isOneInstant {
+	// Without a pause, a call may give up. Busy cores make that likelier, but most calls must still succeed.
+	const wanted, allowedFailures = 20, 19
+	var instants, failures int
+	for instants < wanted && failures <= allowedFailures {
+		if _, isOneInstant := c.snapshot(); isOneInstant {
 			instants++
-		}
-		if isOneInstant && slices.Max(counters)-slices.Min(counters) >= uint64(count) {
-			t.Errorf("the snapshots of one instant have the counters %v", counters)
+		} else {
+			failures++
 		}
 	}
-	if instants == 0 && kernelGathersSnapshots(t) {
-		t.Error("no call has given one instant")
+	t.Logf("%d calls gave one instant, and %d gave up", instants, failures)
+	if instants < wanted && kernelGathersSnapshots(t) {
+		t.Error("too many calls have given up")
 	}
-	t.Logf("%d of %d calls gave one instant, in %v each", instants, rounds, time.Since(began)/rounds)
 }
