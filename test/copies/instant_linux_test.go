@@ -5,17 +5,20 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/linkpb"
+	"waypoint/internal/task"
 	"waypoint/internal/wait"
 	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/test/must"
@@ -53,8 +56,9 @@ func (c *cluster) loseA(name string) (paths []string) {
 	return paths
 }
 
-// countInTurn writes and syncs each number in the first volume and then in the second, until the test ends.
-func (c *cluster) countInTurn() {
+// countInTurn writes and syncs each number in the first volume and then in the second, with a pause after each number,
+// until the test ends. It returns the last number that is in both.
+func (c *cluster) countInTurn(pause time.Duration) *atomic.Uint64 {
 	var files []*os.File
 	for _, id := range []string{volumeID, siblingID} {
 		file, err := os.Create(c.machine("a").pathIn(id, "counter"))
@@ -63,6 +67,7 @@ func (c *cluster) countInTurn() {
 		must.NoError(c.t, file.Truncate(8))
 		files = append(files, file)
 	}
+	var synced atomic.Uint64
 	var program sync.WaitGroup
 	c.t.Cleanup(program.Wait)
 	program.Go(func() {
@@ -74,12 +79,28 @@ func (c *cluster) countInTurn() {
 					return
 				}
 			}
+			synced.Store(n)
+			_ = task.Sleep(c.t.Context(), pause) // The loop asks the context too.
 		}
 	})
+	return &synced
 }
 
+// The writer may give up on one instant, with a warning, while an app writes without a pause. So the app gets slower
+// until a takeover comes without that warning.
 func TestTheVolumesOfAWorkspaceReturnFromOneInstant(t *testing.T) {
 	t.Parallel()
+	for _, pause := range []time.Duration{0, time.Millisecond, 30 * time.Millisecond, time.Second, patience} {
+		var hasWarned bool
+		t.Run(fmt.Sprint("pauses of ", pause), func(t *testing.T) { hasWarned = testTakeoverOfCounters(t, pause) })
+		if !hasWarned {
+			return
+		}
+	}
+	t.Error("the writer finds no instant, not even while the app pauses")
+}
+
+func testTakeoverOfCounters(t *testing.T, pause time.Duration) (hasWarned bool) {
 	c := newCluster(t)
 	var hasGivenUp atomic.Bool
 	c.machine("a").config.Logger = hclog.New(&hclog.LoggerOptions{
@@ -92,8 +113,11 @@ func TestTheVolumesOfAWorkspaceReturnFromOneInstant(t *testing.T) {
 	c.switchOn()
 	c.awaitWriter("a", "b", "c")
 	c.add(siblingID, "")
-	c.countInTurn()
+	synced := c.countInTurn(pause)
+	wait.For(t, patience, "the first number", func() bool { return synced.Load() > 0 })
+	var confirmed uint64
 	for range 5 {
+		confirmed = synced.Load()
 		c.confirmOnA(volumeID)
 		c.confirmOnA(siblingID)
 	}
@@ -103,12 +127,14 @@ func TestTheVolumesOfAWorkspaceReturnFromOneInstant(t *testing.T) {
 		must.NoError(t, err)
 		counters = append(counters, binary.BigEndian.Uint64(data))
 	}
-	if first, second := counters[0], counters[1]; first == 0 || (first != second && first != second+1) {
-		if hasGivenUp.Load() {
-			t.Skip("the writer has warned that it has not found one instant in time")
-		}
-		t.Errorf("the volumes have the counters %d and %d", first, second)
+	first, second := counters[0], counters[1]
+	if min(first, second) < confirmed {
+		t.Errorf("the volumes have the counters %d and %d, although %d was confirmed", first, second, confirmed)
 	}
+	if isInOrder := first == second || first == second+1; !isInOrder && !hasGivenUp.Load() {
+		t.Errorf("the volumes have the counters %d and %d, and the writer has not warned", first, second)
+	}
+	return hasGivenUp.Load()
 }
 
 func TestASmallRoundDoesNotOvertakeALargeOneOfItsInstant(t *testing.T) {
