@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
-
 	"waypoint/api/machinepb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -50,12 +48,8 @@ app "files" {
 
 // machinesNow returns what "waypoint machine list" says.
 func machinesNow(l *Lab) ([]*machinepb.Status, error) {
-	printed, err := Output(l.Laptop("waypoint", "machine", "list", "-json"))
-	if err != nil {
-		return nil, err
-	}
 	var list machinepb.ListResponse
-	err = protojson.Unmarshal([]byte(printed), &list)
+	err := askJSON(l, &list, "machine", "list")
 	return list.GetMachines(), err
 }
 

@@ -10,11 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/volumepb"
@@ -63,12 +65,28 @@ func upIn(l *Lab, project string, files map[string]string, flags ...string) stri
 // upCommand is like upIn, but returns the command instead of running it.
 func upCommand(l *Lab, project string, files map[string]string, flags ...string) *exec.Cmd {
 	l.t.Helper()
-	dir := filepath.Join(l.Home(), project)
+	dir := writeProject(l, project, files)
+	return l.Laptop(append([]string{"env", "--chdir=" + dir, "waypoint", "up"}, flags...)...)
+}
+
+// writeProject writes files to a folder in the laptop's home, and returns its path.
+func writeProject(l *Lab, folder string, files map[string]string) string {
+	l.t.Helper()
+	dir := filepath.Join(l.Home(), folder)
 	for name, content := range files {
 		path := filepath.Join(dir, name)
 		must.NoError(l.t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
 	}
-	return l.Laptop(append([]string{"env", "--chdir=" + dir, "waypoint", "up"}, flags...)...)
+	return dir
+}
+
+// askJSON runs a command of Waypoint with -json, which must succeed, and reads its answer.
+func askJSON(l *Lab, answer proto.Message, args ...string) error {
+	printed, err := Output(l.Laptop(slices.Concat([]string{"waypoint"}, args, []string{"-json"})...))
+	if err != nil {
+		return err
+	}
+	return protojson.Unmarshal([]byte(printed), answer)
 }
 
 // filesOf returns the files in a folder by their names.

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -140,6 +142,10 @@ func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versi
 	}
 	verify := visitAll(l, visited...)
 	var updates []*watchedCommand
+	var before []string
+	for _, s := range sites {
+		before = append(before, servingVersions(l, s.project))
+	}
 	for _, s := range sites {
 		files := s.harmful
 		if step.isGood {
@@ -162,8 +168,45 @@ func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versi
 	}
 	l.t.Logf("all sites confirm writes %s after the fault", time.Since(began).Round(time.Second))
 	verify()
+	for i, s := range sites {
+		updates[i].wantTruth(l, step, servingVersions(l, s.project) != before[i])
+	}
 	if !l.Machine(victim).Running() {
 		l.PowerOn(victim)
+	}
+}
+
+// servingVersions returns the IDs of the deployments that serve in a project.
+func servingVersions(l *Lab, project string) string {
+	var status deploymentpb.StatusResponse
+	l.Until(recovery, func() error { return askJSON(l, &status, "status", "-project="+project) })
+	var ids []string
+	for _, app := range status.GetApps() {
+		ids = append(ids, app.GetDeployment().GetId())
+	}
+	return strings.Join(ids, " ")
+}
+
+// claimsRevert reports whether the output of an atomic update says that the update changes nothing.
+func claimsRevert(output string) bool {
+	return regexp.MustCompile(`the update is reverted|another job (reverts|has reverted) the update`).MatchString(output)
+}
+
+// wantTruth compares the exit code of an atomic update with the versions that serve afterward.
+func (w *watchedCommand) wantTruth(l *Lab, step updateStep, hasChanged bool) {
+	l.t.Helper()
+	output := w.output.String()
+	// A runner can be lost between the commit and the end of its job.
+	mayBeCommitted := step.isGood && strings.Contains(output, "==> commit") && !claimsRevert(output)
+	switch {
+	case w.code != 0 && w.code != 1:
+		l.t.Errorf("the update has the exit code %d", w.code)
+	case w.code == 0 && !step.isGood:
+		l.t.Error("the update to a version that crashes has succeeded")
+	case w.code == 0 && !hasChanged:
+		l.t.Error("the update has succeeded, but the earlier versions serve")
+	case w.code == 1 && hasChanged && !mayBeCommitted:
+		l.t.Error("the update has failed, but other versions serve than before")
 	}
 }
 
@@ -192,7 +235,9 @@ func gatherOnOneMachine(l *Lab, sites []versionedSite) string {
 type watchedCommand struct {
 	printed chan struct{} // is closed when the command has printed the awaited text
 	ended   chan struct{}
-	output  strings.Builder // is complete when the command has ended
+	// These are complete when the command has ended.
+	output strings.Builder
+	code   int
 }
 
 func watch(l *Lab, cmd *exec.Cmd, text string) *watchedCommand {
@@ -212,11 +257,12 @@ func watch(l *Lab, cmd *exec.Cmd, text string) *watchedCommand {
 			}
 		}
 		fmt.Fprintf(&w.output, "the command has ended with %v", cmd.Wait())
+		w.code = cmd.ProcessState.ExitCode()
 	}()
 	return w
 }
 
-// wait logs the output of the command, whatever its exit code is.
+// wait waits for the end of the command, and logs its output.
 func (w *watchedCommand) wait(l *Lab, limit time.Duration) {
 	l.t.Helper()
 	select {
