@@ -9,6 +9,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 )
 
 // This file leads an atomic update to its commit, and atomic_revert.go leads it back.
@@ -33,13 +34,13 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	if err := checkRevertible(ctx, o); err != nil {
 		return err
 	}
-	if !o.spec.RollsBackData() {
+	if !o.Spec.RollsBackData() {
 		if err := (databaseStage{o}).job().Archives().CheckReversible(ctx); err != nil {
 			return err
 		}
 	}
 	// Visitors should not have to wait for a copy that is far behind.
-	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
+	if err := o.copies(o.AppRef("")).Flush(ctx); err != nil {
 		return err
 	}
 	unready, err := findUnready(ctx, o)
@@ -48,11 +49,11 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	}
 	changeCtx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	u := &atomicUpdate{id: o.fence.GetJobId(), wasUnready: unready, interrupt: interrupt}
+	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, interrupt: interrupt}
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
 	if err == nil {
-		err = o.stage("commit", "", func() (string, error) { return "the workspace serves again", commit(changeCtx, o) })
+		err = o.Stage("commit", "", func() (string, error) { return "the workspace serves again", commit(changeCtx, o) })
 	}
 	if err != nil {
 		err = revertAfter(ctx, o, err)
@@ -69,7 +70,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 
 // tryChange does all that comes before the commit.
 func tryChange(ctx context.Context, o *operation, change func(context.Context) error) error {
-	err := o.stage("hold", "", func() (string, error) {
+	err := o.Stage("hold", "", func() (string, error) {
 		if _, err := advanceUpdate(ctx, o, updatepb.Step_STEP_BEGIN); err != nil {
 			return "", err
 		}
@@ -78,7 +79,7 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 	if err != nil {
 		return err
 	}
-	if err := o.stage("stop apps", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
+	if err := o.Stage("stop apps", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
 		return err
 	}
 	c, err := takeCheckpoint(ctx, o)
@@ -86,7 +87,7 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 		return err
 	}
 	o.attempt.update.checkpoint = c
-	err = o.stage("copy checkpoint", "", func() (string, error) {
+	err = o.Stage("copy checkpoint", "", func() (string, error) {
 		if err := awaitDurable(ctx, o, c); err != nil {
 			return "", err
 		}
@@ -102,15 +103,15 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 	if err := resumeApps(ctx, o); err != nil {
 		return err
 	}
-	return o.stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
+	return o.Stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
 }
 
 // commit makes the update final, once a takeover would keep what the new versions have written.
 func commit(ctx context.Context, o *operation) error {
-	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
+	if err := o.copies(o.AppRef("")).Flush(ctx); err != nil {
 		return err
 	}
-	if !o.spec.RollsBackData() { // A rollback has replaced the databases of its checkpoint.
+	if !o.Spec.RollsBackData() { // A rollback has replaced the databases of its checkpoint.
 		// This fails after a failover too, which may have dropped a part of a migration.
 		if err := (databaseStage{o}).job().Archives().Secure(ctx, o.attempt.update.checkpoint); err != nil {
 			return err
@@ -136,10 +137,10 @@ var errUndecided = errors.New(`the cluster reverts the update unless it has got 
 // advanceUpdate records a step of the job's update.
 func advanceUpdate(ctx context.Context, o *operation, step updatepb.Step) (*updatepb.AdvanceResponse, error) {
 	// A step that is interrupted could be applied after the next one.
-	ctx, cancel := recordContext(ctx)
+	ctx, cancel := job.RecordContext(ctx)
 	defer cancel()
-	api := updatepb.NewUpdateServiceClient(o.config.Client.Conn())
-	answer, err := api.Advance(ctx, &updatepb.AdvanceRequest{Fence: o.fence, Step: step})
+	api := updatepb.NewUpdateServiceClient(o.Conn)
+	answer, err := api.Advance(ctx, &updatepb.AdvanceRequest{Fence: o.Fence, Step: step})
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -21,7 +22,7 @@ const stopLimit = 30 * time.Second
 
 // servingDeployments returns those of the job's workspace, in the order in which they start.
 func servingDeployments(ctx context.Context, o *operation) ([]*deploymentpb.Deployment, error) {
-	answer, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.appRef("")})
+	answer, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.AppRef("")})
 	if err != nil {
 		return nil, fmt.Errorf("list the apps: %w", err)
 	}
@@ -71,7 +72,7 @@ func (u *atomicUpdate) shouldRun(d *deploymentpb.Deployment) bool {
 
 // stopApps stops all deployments of the workspace, each before those that it uses.
 func stopApps(ctx context.Context, o *operation) (string, error) {
-	list, err := o.listDeployments(ctx, o.appRef(""))
+	list, err := o.listDeployments(ctx, o.AppRef(""))
 	if err != nil {
 		return "", err
 	}
@@ -87,9 +88,9 @@ func stopApps(ctx context.Context, o *operation) (string, error) {
 // awaitDisconnected waits until no instance of these deployments is connected. A swarm does not wait for the tasks on a
 // machine that it takes for down, although they may still reach a database.
 func awaitDisconnected(ctx context.Context, o *operation, list []*deploymentpb.Deployment) (err error) {
-	waitUntil(ctx, stopLimit, []watcher{pollEvery(readyPoll)}, func() bool {
+	areGone := func() bool {
 		var answer *deploymentpb.ListInstancesResponse
-		answer, err = o.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: o.appRef("")})
+		answer, err = o.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: o.AppRef("")})
 		for _, i := range answer.GetInstances() {
 			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && containsID(list, i.GetDeploymentId()) {
 				err = errs.New(errs.Conflict, `instance %s of %s still runs: find it with "waypoint instance list", and stop it`,
@@ -97,7 +98,8 @@ func awaitDisconnected(ctx context.Context, o *operation, list []*deploymentpb.D
 			}
 		}
 		return err == nil
-	})
+	}
+	job.WaitUntil(ctx, stopLimit, areGone, job.Every(readyPoll))
 	return err
 }
 
@@ -156,9 +158,9 @@ func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deplo
 		if _, runs := u.started.LoadOrStore(d.GetId(), true); runs {
 			continue
 		}
-		err := o.stage("start", d.GetApp().GetApp(), func() (string, error) {
+		err := o.Stage("start", d.GetApp().GetApp(), func() (string, error) {
 			if err := awaitRunning(ctx, o, ofApps(list[:i], d.GetSleepSpec().GetAfter())); err != nil {
-				o.printf("Warning: %v\n", err)
+				o.Printf("Warning: %v\n", err)
 			}
 			return describeDeployment(d), o.deployment(d).undoStop(ctx)
 		})

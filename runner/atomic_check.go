@@ -18,12 +18,12 @@ import (
 
 // checkRevertible names all that the job's workspace has now, and that cannot be held, stopped or returned.
 func checkRevertible(ctx context.Context, o *operation) error {
-	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.appRef("")})
+	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.AppRef("")})
 	if err != nil {
 		return fmt.Errorf("list the apps: %w", err)
 	}
 	var obstacles []string
-	if o.attempt.registration.GetPreview() != nil && o.spec.Deploys() {
+	if o.Registration.GetPreview() != nil && o.Spec.Deploys() {
 		obstacles = append(obstacles, "a preview would get back the data from before its prepare command")
 	}
 	for _, app := range status.GetApps() {
@@ -31,11 +31,11 @@ func checkRevertible(ctx context.Context, o *operation) error {
 			obstacles = append(obstacles, obstaclesOf(o.deployment(d), app.GetRelease().GetPlugin())...)
 		}
 	}
-	if o.spec.RollsBackData() {
+	if o.Spec.RollsBackData() {
 		return refuseAtomic(obstacles)
 	}
-	api := databasepb.NewDatabaseServiceClient(o.config.Client.Conn())
-	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: o.appRef("")})
+	api := databasepb.NewDatabaseServiceClient(o.Conn)
+	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: o.AppRef("")})
 	if err != nil {
 		return fmt.Errorf("list the databases: %w", err)
 	}
@@ -82,13 +82,13 @@ func obstaclesOf(d deployment, releaser string) (all []string) {
 	}
 	add(d.suspender() == nil, "is on the platform %q, which cannot stop it", d.row.GetPlugin())
 	add(!d.isHere(), "can be stopped only by a runner on %s", d.row.GetHost())
-	if d.spec.RollsBackData() {
+	if d.Spec.RollsBackData() {
 		return all // The user has been told what stays, and gives up the last writes anyway.
 	}
 	add(releaser != noopPlugin, "gets requests through the releaser %q, which the servers cannot hold", releaser)
 	add(slices.Contains(d.row.GetDemands().GetAllowances(), allowance.HostNetwork),
 		"listens in its machine's network, which the servers cannot hold")
-	hasFirewalls := d.attempt.registration.GetVolumeCopies() > 0 // Only a cluster with machines has this setting.
+	hasFirewalls := d.Registration.GetVolumeCopies() > 0 // Only a cluster with machines has this setting.
 	for _, port := range d.row.GetPorts() {
 		add(port.GetOnMachines() && !hasFirewalls, "publishes port %s, which only a machine's firewall can hold", port.Label())
 	}

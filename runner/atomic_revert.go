@@ -51,10 +51,10 @@ func runRevert(ctx context.Context, o *operation) error {
 	if u == nil {
 		return err
 	}
-	o.printf("job %s has not finished its update\n", u.GetId())
+	o.Printf("job %s has not finished its update\n", u.GetId())
 	if earlier := time.Duration(u.GetReverts() - 1); earlier > 0 && !o.config.Local {
 		pause := min(earlier*earlier*time.Second, maxRevertPause)
-		o.printf("trying again in %s, after: %s\n", pause, u.GetError())
+		o.Printf("trying again in %s, after: %s\n", pause, u.GetError())
 		if err := task.Sleep(ctx, pause); err != nil {
 			return err
 		}
@@ -85,10 +85,10 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 	if err := resumeApps(ctx, o); err != nil && left.GetUpdate().GetReverts() < restartJobs {
 		return err
 	}
-	return o.stage("end hold", "", func() (string, error) {
+	return o.Stage("end hold", "", func() (string, error) {
 		// From here on a failure is only printed, because a longer hold would not mend it.
 		if err := errors.Join(destroyNewVersions(ctx, o), awaitApps(ctx, o)); err != nil {
-			o.printf("Warning: %v\n", err)
+			o.Printf("Warning: %v\n", err)
 		}
 		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_END)
 		return "the earlier versions serve again", err
@@ -97,7 +97,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 
 // revertData stops the apps, and records that their data has returned once no takeover can undo that.
 func revertData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
-	if err := o.stage("stop new versions", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
+	if err := o.Stage("stop new versions", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
 		return err
 	}
 	if err := returnData(ctx, o, c); err != nil {
@@ -108,7 +108,7 @@ func revertData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 }
 
 func destroyNewVersions(ctx context.Context, o *operation) error {
-	list, err := o.listDeployments(ctx, o.appRef(""))
+	list, err := o.listDeployments(ctx, o.AppRef(""))
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func destroyNewVersions(ctx context.Context, o *operation) error {
 func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
 	gone := proto.CloneOf(c)
 	gone.Apps = nil
-	err := o.stage("return releases", "", func() (string, error) {
+	err := o.Stage("return releases", "", func() (string, error) {
 		if err := retireNewer(ctx, o, c); err != nil {
 			return "", err
 		}
@@ -163,7 +163,7 @@ func retireNewer(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 		}
 		if at < 0 {
 			o.attempt.update.postpone(func(ctx context.Context) error {
-				return o.stage("destroy", name, func() (string, error) { return destroyStage{o}.destroyListed(ctx, name) })
+				return o.Stage("destroy", name, func() (string, error) { return destroyStage{o}.destroyListed(ctx, name) })
 			})
 		}
 	}
@@ -181,7 +181,7 @@ func releaseStopped(ctx context.Context, d deployment) error {
 	if err != nil {
 		return err
 	}
-	d.printf("%s returns to v%d\n", d.row.GetApp().GetApp(), d.row.GetSequence())
+	d.Printf("%s returns to v%d\n", d.row.GetApp().GetApp(), d.row.GetSequence())
 	req := &plugin.ReleaseRequest{Deployment: *d.describe(), Repeat: last.GetData()}
 	return d.switchTraffic(ctx, last.GetPlugin(), releaser, req)
 }

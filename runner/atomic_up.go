@@ -25,12 +25,12 @@ type preparation struct {
 
 // isAtomic reports whether the job is an atomic "up". The project's setting applies where there is something to protect.
 func isAtomic(p *pipeline) bool {
-	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP || p.spec.GetRehearsal() {
+	if p.Spec.GetOperation() != jobpb.Operation_OPERATION_UP || p.Spec.GetRehearsal() {
 		return false
 	}
-	known := p.attempt.registration
+	known := p.Registration
 	isFirst := len(known.GetDeployed().GetApps()) == 0
-	return p.spec.GetAtomic() || (p.project.Atomic && !isFirst && !p.attempt.isDisposable())
+	return p.Spec.GetAtomic() || (p.project.Atomic && !isFirst && !p.IsDisposable())
 }
 
 // checkAtomicUp refuses what it can before anything is built.
@@ -38,7 +38,7 @@ func checkAtomicUp(ctx context.Context, p *pipeline) error {
 	if !isAtomic(p) {
 		return nil
 	}
-	if p.spec.GetApp() != "" || p.spec.GetKeepFailed() {
+	if p.Spec.GetApp() != "" || p.Spec.GetKeepFailed() {
 		return errs.New(errs.Invalid, "an atomic update covers all apps, and keeps no version that fails: "+
 			`leave out -app and -keep-failed, or use "waypoint build", "deploy" and "release", which are never atomic`)
 	}
@@ -56,7 +56,7 @@ func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orp
 		return err
 	}
 	deploy := func(ctx context.Context) error {
-		if p.spec.GetRemoveOrphans() {
+		if p.Spec.GetRemoveOrphans() {
 			if err := retireOrphans(ctx, orphans); err != nil {
 				return err
 			}
@@ -92,7 +92,7 @@ func prepareApps(ctx context.Context, p *pipeline, apps []*projectfile.App) (cha
 	for _, app := range slices.DeleteFunc(slices.Clone(apps), hasNoArtifact) {
 		s := &deployStage{appPipeline: appPipeline{p, app}}
 		prepared := &preparation{}
-		err := p.stage("prepare", app.Name, func() (_ string, err error) {
+		err := p.Stage("prepare", app.Name, func() (_ string, err error) {
 			if err := s.adaptToCluster(ctx); err != nil {
 				return "", err
 			}
@@ -120,7 +120,7 @@ func prepareDeployment(ctx context.Context, s *deployStage, record *deploymentpb
 		platform, req, plan, err = s.plan(ctx, record, false)
 	}
 	// The plan may need an orphan to stop, or the app whose network it joins to start.
-	mayWorkLater := s.spec.GetRemoveOrphans() || len(s.app.Dependencies) > 0
+	mayWorkLater := s.Spec.GetRemoveOrphans() || len(s.app.Dependencies) > 0
 	if mayWorkLater && (errs.Is(err, errs.Conflict) || errs.Is(err, errs.NotFound)) {
 		return nil, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -102,7 +103,7 @@ func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deploy
 			v, err := readVitals(ctx, o, d.GetId())
 			return err == nil && v.isReady
 		}
-		if !waitUntil(ctx, o.deployment(d).startLimit(), []watcher{pollEvery(readyPoll)}, isReady) {
+		if !job.WaitUntil(ctx, o.deployment(d).startLimit(), isReady, job.Every(readyPoll)) {
 			return cmp.Or(context.Cause(ctx), errUnwell(d, "has not become ready"))
 		}
 	}
@@ -163,7 +164,7 @@ func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 	if err := p.startApps(ctx, apps); err != nil {
 		return err
 	}
-	return p.stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) })
+	return p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) })
 }
 
 // hasRisen reports whether a counter is higher than it was before.

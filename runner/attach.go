@@ -86,7 +86,7 @@ func (s *attachment) Hello() *runnerpb.Up {
 		Services:   s.runner.standby.Report(),
 	}}
 	for _, a := range s.runner.currentAttempts() {
-		hello.Work = append(hello.Work, &runnerpb.Work{Fence: a.key.fence(), OutputBytes: a.buf.Total()})
+		hello.Work = append(hello.Work, &runnerpb.Work{Fence: a.key.fence(), OutputBytes: a.log.Buffer().Total()})
 	}
 	return &runnerpb.Up{Kind: &runnerpb.Up_Hello{Hello: hello}}
 }
@@ -253,16 +253,16 @@ func (s *attachment) flushAttempt(a *attempt) (more bool, err error) {
 		if i == len(sent.stages) {
 			sent.stages = append(sent.stages, 0)
 		}
-		if sent.stages[i] == stage.version {
+		if sent.stages[i] == stage.Version {
 			continue
 		}
 		update := &runnerpb.Stage{Fence: a.key.fence(), Stage: stage.Stage}
 		if err := s.stream.Send(&runnerpb.Up{Kind: &runnerpb.Up_Stage{Stage: update}}); err != nil {
 			return false, err
 		}
-		sent.stages[i] = stage.version
+		sent.stages[i] = stage.Version
 	}
-	data, offset, _, _ := a.buf.ReadFrom(sent.offset, outputChunk)
+	data, offset, _, _ := a.log.Buffer().ReadFrom(sent.offset, outputChunk)
 	if len(data) > 0 {
 		sent.offset = offset + uint64(len(data))
 		output := &runnerpb.Output{Fence: a.key.fence(), Offset: offset, Data: data}

@@ -6,27 +6,19 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/client"
 	"waypoint/errs"
-	"waypoint/internal/headtail"
-	"waypoint/internal/redact"
 	"waypoint/internal/task"
 	"waypoint/protocol"
+	"waypoint/runner/job"
 )
 
-const (
-	maxOutput     = 1 << 20   // bytes of an attempt's output that are kept, half from each end
-	maxStoredZstd = 384 << 10 // bytes of compressed output, which must fit into one log entry
-
-	// jobRetryLimit is how long a job repeats a call to the cluster. The lease ends a job earlier if the cluster is gone.
-	// A series of short leaderships, however, renews the lease and may still commit nothing.
-	jobRetryLimit = time.Minute
-)
+// jobRetryLimit is how long a job repeats a call to the cluster. The lease ends a job earlier if the cluster is gone.
+// A series of short leaderships, however, renews the lease and may still commit nothing.
+const jobRetryLimit = time.Minute
 
 // attemptKey identifies an attempt.
 type attemptKey struct {
@@ -40,25 +32,20 @@ func (k attemptKey) fence() *deploymentpb.Fence {
 	return &deploymentpb.Fence{JobId: k.job, Attempt: k.attempt}
 }
 
-// attempt is an attempt to run a job, from its assignment until the cluster has recorded its end. It is also the
-// io.Writer for the job's output.
+// attempt is an attempt to run a job, from its assignment until the cluster has recorded its end.
 type attempt struct {
 	runner *Runner
 	key    attemptKey
 	job    *jobpb.Job
 	lease  time.Duration
-	margin time.Duration     // how long before the end of its lease the attempt stops
-	buf    *headtail.Buffer  // has the beginning and the end of the output
-	output *redact.Writer    // writes to buf, without the secrets of the job
+	margin time.Duration // how long before the end of its lease the attempt stops
+	log    *job.Log
 	stored map[string]string // the values that the cluster has for the variables of the project file
 	assign *runnerpb.Assign  // has the token for the job's calls, and the project's repository or stored files
 	report *jobpb.Report     // the result of an init job
 	cancel context.CancelCauseFunc
 
 	tickets chan filesTicket // announces the user of a job that serves files
-
-	// registration is what the cluster knew about the project at the assignment. A node of release 0.1 sends none.
-	registration *runnerpb.Registration
 
 	// deploying is held while a platform deploys or destroys. Apps share things such as networks, and a platform
 	// removes those that seem unused.
@@ -67,44 +54,33 @@ type attempt struct {
 	choices sync.Map
 
 	mu          sync.Mutex
-	confirmed   chan struct{} // is closed by the first renewal
-	update      *atomicUpdate // nil unless the attempt holds its workspace; its stages read it without mu
-	isConfirmed bool          // confirmed is closed
-	expires     time.Time     // the end of the lease minus the margin, by this machine's clock
-	stages      []stageState
-	hidden      []string         // all secrets that the job has had so far, which its output hides
+	confirmed   chan struct{}    // is closed by the first renewal
+	update      *atomicUpdate    // nil unless the attempt holds its workspace; its stages read it without mu
+	isConfirmed bool             // confirmed is closed
+	expires     time.Time        // the end of the lease minus the margin, by this machine's clock
 	finish      *runnerpb.Finish // is set when the attempt has ended
 }
 
-// stageState is the latest state of a stage.
-type stageState struct {
-	*jobpb.Stage
-	version int // counts the stage's changes, so that a stream knows what it has sent
-}
-
 func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
-	job := assign.GetJob()
+	record := assign.GetJob()
 	lease := assign.GetLease().AsDuration()
 	if lease <= 0 {
 		lease = protocol.JobLease
 	}
 	// The margin is the same share of any lease. The constants are in seconds here, so that the product fits.
 	margin := lease / (protocol.JobLease / time.Second) * (protocol.JobLeaseMargin / time.Second)
-	buf := headtail.New(maxOutput)
 	return &attempt{
-		runner:       r,
-		key:          attemptKey{job.GetId(), job.GetAttempt()},
-		job:          job,
-		lease:        lease,
-		margin:       margin,
-		buf:          buf,
-		output:       redact.New(buf),
-		stored:       assign.GetProjectVariables(),
-		assign:       assign,
-		registration: assign.GetRegistration(),
-		tickets:      make(chan filesTicket, 1),
-		confirmed:    make(chan struct{}),
-		expires:      time.Now().Add(lease - margin),
+		runner:    r,
+		key:       attemptKey{record.GetId(), record.GetAttempt()},
+		job:       record,
+		lease:     lease,
+		margin:    margin,
+		log:       job.NewLog(r.signal),
+		stored:    assign.GetProjectVariables(),
+		assign:    assign,
+		tickets:   make(chan filesTicket, 1),
+		confirmed: make(chan struct{}),
+		expires:   time.Now().Add(lease - margin),
 	}
 }
 
@@ -189,8 +165,7 @@ func (a *attempt) enforceLease(ctx context.Context) {
 // end reports the result of the attempt. It reports nothing if the attempt is stale or its lease has expired, because
 // the cluster handles these cases itself.
 func (a *attempt) end(ctx context.Context, err error) {
-	_ = a.output.Flush() // Writing to the buffer never fails.
-	a.buf.Close()
+	a.log.Close()
 	logger := a.runner.config.Logger
 	cause := context.Cause(ctx)
 	// A job that cleans up after a lost runner must not fail because this runner stops too. Another runner gets the job
@@ -218,10 +193,12 @@ func (a *attempt) end(ctx context.Context, err error) {
 		finish.Interrupted = true
 	default:
 		finish.State = jobpb.State_STATE_FAILED
-		finish.Error = recordText(a.output.Text(err.Error()))
+		finish.Error = a.log.ErrorText(err)
 		finish.Interrupted = a.isInterruption(err)
 	}
-	a.packOutput(finish)
+	if err := a.log.Pack(finish); err != nil {
+		logger.Error("failed to compress the output of a job", "error", err)
+	}
 	a.mu.Lock()
 	a.finish = finish
 	a.mu.Unlock()
@@ -231,8 +208,7 @@ func (a *attempt) end(ctx context.Context, err error) {
 
 // isInterruption reports whether the attempt has failed for a reason outside of the project's files.
 func (a *attempt) isInterruption(err error) bool {
-	stages, _ := a.progress()
-	for _, s := range stages {
+	for _, s := range a.log.Stages() {
 		// The git program does not tell a server that is away from other failures.
 		if s.GetName() == "fetch" && s.GetState() == jobpb.StageState_STAGE_STATE_FAILED {
 			return true
@@ -241,57 +217,9 @@ func (a *attempt) isInterruption(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown)
 }
 
-// packOutput compresses the output into finish. It truncates the output until the result fits into a log entry.
-func (a *attempt) packOutput(finish *runnerpb.Finish) {
-	finish.OutputBytes = a.buf.Total()
-	if finish.OutputBytes == 0 {
-		return
-	}
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
-	if err != nil {
-		a.runner.config.Logger.Error("failed to compress the output of a job", "error", err)
-		finish.OutputTruncated = true
-		return
-	}
-	defer encoder.Close()
-	for limit := maxOutput; ; limit /= 2 {
-		text, truncated := a.buf.Bytes(limit)
-		finish.OutputTruncated = truncated
-		finish.OutputZstd = encoder.EncodeAll(text, nil)
-		if len(finish.OutputZstd) <= maxStoredZstd {
-			return
-		}
-	}
-}
-
-// Write appends to the output. It never fails or blocks.
-func (a *attempt) Write(p []byte) (int, error) {
-	n, err := a.output.Write(p)
-	a.runner.signal()
-	return n, err
-}
-
-// updateStage records the state of a stage.
-func (a *attempt) updateStage(s *jobpb.Stage) {
-	defer a.runner.signal()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for i := range a.stages {
-		old := &a.stages[i]
-		if old.GetName() == s.GetName() && old.GetApp() == s.GetApp() {
-			if s.GetCommit() == "" { // The report that had the commit may not have been sent yet.
-				s.Commit = old.GetCommit()
-			}
-			*old = stageState{s, old.version + 1}
-			return
-		}
-	}
-	a.stages = append(a.stages, stageState{s, 1})
-}
-
 // progress returns the stages, and the result if the attempt has ended.
-func (a *attempt) progress() ([]stageState, *runnerpb.Finish) {
+func (a *attempt) progress() ([]job.StageState, *runnerpb.Finish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return append([]stageState(nil), a.stages...), a.finish
+	return a.log.Stages(), a.finish
 }

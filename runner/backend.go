@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 )
 
@@ -19,7 +20,7 @@ func (d deployment) awaitProxies(ctx context.Context) {
 	if d.suspender() == nil || !d.row.GetEntrypoint() || d.row.IsTask() {
 		return // The old version keeps running, or the new version has no instance to move to.
 	}
-	list, err := d.deployments.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: d.appRef("")})
+	list, err := d.deployments.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: d.AppRef("")})
 	if err != nil {
 		return
 	}
@@ -30,11 +31,11 @@ func (d deployment) awaitProxies(ctx context.Context) {
 		}
 		proxy := d.deployment(row)
 		name := row.GetApp().GetApp()
-		d.printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
-		watchers := []watcher{proxy.watch, pollEvery(failurePoll)}
+		d.Printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
+		watchers := []job.Watcher{proxy.watch, job.Every(failurePoll)}
 		isDone := func() bool { return proxy.hasFollowed(ctx, d) || d.isOverNow(ctx) }
-		if !waitUntil(ctx, proxyWait, watchers, isDone) {
-			d.printf("%s is not ready again yet: see \"waypoint status\"\n", name)
+		if !job.WaitUntil(ctx, proxyWait, isDone, watchers...) {
+			d.Printf("%s is not ready again yet: see \"waypoint status\"\n", name)
 		}
 	}
 }

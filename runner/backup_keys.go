@@ -26,14 +26,14 @@ func (p *pipeline) chooseBackupKeys(ctx context.Context, apps []*projectfile.App
 			if err != nil {
 				return fmt.Errorf("look up the backups of volume %s: %w", b.Volume, err)
 			}
-			p.hide(stored.GetSecretAccessKey())
+			p.Log.Hide(stored.GetSecretAccessKey())
 			update := bucket.Update{
 				Wanted:        b.Store,
 				KeySource:     b.KeySource,
 				Stored:        stored,
 				Folder:        path.Join(b.Store.GetPath(), "volumes", p.project.Name, p.project.Workspace),
 				CreatesBucket: true,
-				SkipCheck:     p.spec.GetSkipStoreCheck(),
+				SkipCheck:     p.Spec.GetSkipStoreCheck(),
 			}
 			p.buckets[b.Volume], err = update.Decide(ctx)
 			if err != nil {
@@ -47,7 +47,7 @@ func (p *pipeline) chooseBackupKeys(ctx context.Context, apps []*projectfile.App
 // storedBucket returns the store that the cluster has for a volume, or nil. With servers before release 0.3, the store
 // lacks its key.
 func (p *pipeline) storedBucket(ctx context.Context, volume string) (*backuppb.Store, error) {
-	api := volumepb.NewVolumeServiceClient(p.config.Client.Conn())
+	api := volumepb.NewVolumeServiceClient(p.Conn)
 	answer, err := api.GetStore(ctx, &volumepb.GetStoreRequest{Name: volume})
 	if !errs.Is(err, errs.Unimplemented) {
 		return answer.GetStore(), err

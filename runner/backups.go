@@ -23,7 +23,7 @@ import (
 type backupStage struct{ appPipeline }
 
 func (s backupStage) api() volumepb.VolumeServiceClient {
-	return volumepb.NewVolumeServiceClient(s.config.Client.Conn())
+	return volumepb.NewVolumeServiceClient(s.Conn)
 }
 
 // check returns the errors that run would have, before a deployment with this plan begins.
@@ -55,12 +55,12 @@ func errBackupsTooNew() error {
 // run configures the backups. For an app that neither has nor had backups, the job shows no stage.
 func (s backupStage) run(ctx context.Context) error {
 	isThisApp := func(ref *apppb.Ref) bool { return proto.Equal(ref, s.ref()) }
-	hadBackups := slices.ContainsFunc(s.attempt.registration.GetBackedUp(), isThisApp)
+	hadBackups := slices.ContainsFunc(s.Registration.GetBackedUp(), isThisApp)
 	if len(s.app.Backups) == 0 && !hadBackups {
 		return nil
 	}
-	return s.stage("backups", s.app.Name, func() (string, error) {
-		req := &volumepb.ConfigureRequest{App: s.ref(), Fence: s.fence, Random: rand.Text()}
+	return s.Stage("backups", s.app.Name, func() (string, error) {
+		req := &volumepb.ConfigureRequest{App: s.ref(), Fence: s.Fence, Random: rand.Text()}
 		var parts []string
 		for _, b := range s.app.Backups {
 			req.Schedules = append(req.Schedules, &volumepb.Schedule{
@@ -77,7 +77,7 @@ func (s backupStage) run(ctx context.Context) error {
 		}
 		for _, b := range s.app.Backups {
 			if note := s.buckets[b.Volume].Note; note != "" {
-				s.printf("backups of %s: %s\n", b.Volume, note)
+				s.Printf("backups of %s: %s\n", b.Volume, note)
 			}
 		}
 		if len(parts) == 0 {
@@ -101,7 +101,7 @@ func (s backupStage) advice(ctx context.Context) (warnings string) {
 		neverBackedUp := v.GetBackups().GetStatus().GetBackedUpAt() == nil
 		passwordIsGenerated := s.app.Backups[at].Store.GetPassword() == ""
 		if neverBackedUp && passwordIsGenerated {
-			s.printf("keep the output of \"waypoint volume password %s\" outside of the cluster: "+
+			s.Printf("keep the output of \"waypoint volume password %s\" outside of the cluster: "+
 				"the backups cannot be read without it\n", name)
 		}
 		if problem := v.GetProblem(); problem != "" && !strings.Contains(warnings, problem) {

@@ -21,10 +21,10 @@ func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deploym
 		return err
 	}
 	if h.releaseOf(d.GetId()) != nil {
-		s.printf("before_release: skipped, v%d was released before\n", d.GetSequence())
+		s.Printf("before_release: skipped, v%d was released before\n", d.GetSequence())
 		return nil
 	}
-	s.printf("before_release: %q\n", s.app.BeforeRelease)
+	s.Printf("before_release: %q\n", s.app.BeforeRelease)
 	if err := s.deployment(d).runCommand(ctx, s.app.BeforeRelease); err != nil {
 		return fmt.Errorf("before_release: %w", err)
 	}
@@ -33,16 +33,16 @@ func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deploym
 
 // runCommand runs a command in an instance of the deployment, and returns an error unless it exits with code 0.
 func (d deployment) runCommand(ctx context.Context, argv []string) error {
-	code, err := exec.Run(ctx, execpb.NewExecClient(d.config.Client.Conn()), exec.Config{
+	code, err := exec.Run(ctx, execpb.NewExecClient(d.Conn), exec.Config{
 		Open: &execpb.Open{
 			App:          d.row.GetApp(),
 			DeploymentId: d.row.GetId(),
 			Argv:         argv,
-			JobId:        d.fence.GetJobId(),
-			JobAttempt:   d.fence.GetAttempt(),
+			JobId:        d.Fence.GetJobId(),
+			JobAttempt:   d.Fence.GetAttempt(),
 		},
-		Stdout: d.output(),
-		Stderr: d.output(),
+		Stdout: d.Output(),
+		Stderr: d.Output(),
 	})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -28,14 +29,14 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 	name := pluginName(s.app.Build)
 	created, err := s.deployments.CreateBuild(ctx, &deploymentpb.CreateBuildRequest{
 		App:    s.ref(),
-		Fence:  s.fence,
+		Fence:  s.Fence,
 		Plugin: name,
 		Source: s.folder.source,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("record the build: %w", err)
 	}
-	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: s.fence}
+	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: s.Fence}
 	artifact, err := s.build(ctx)
 	if err == nil && s.app.Registry != nil {
 		artifact, err = s.push(ctx, artifact)
@@ -46,8 +47,8 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 	if err == nil {
 		finish.Artifact, err = s.toRecord(artifact, name)
 	}
-	finish.Error = s.errorText(err)
-	recordCtx, cancel := recordContext(ctx)
+	finish.Error = s.Log.ErrorText(err)
+	recordCtx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	finished, recordErr := s.deployments.FinishBuild(recordCtx, finish)
 	if err != nil {
@@ -61,7 +62,7 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 
 // build runs the stage "build" with its hooks.
 func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err error) {
-	err = s.stage("build", s.app.Name, func() (string, error) {
+	err = s.Stage("build", s.app.Name, func() (string, error) {
 		builder, body, err := findPlugin(s.app.Build, s.config.Plugins.Builder)
 		if err != nil {
 			return "", err
@@ -69,7 +70,7 @@ func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err e
 		if err := s.hooks(ctx, s.app.Build, projectfile.Before); err != nil {
 			return "", err
 		}
-		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.output()})
+		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.Output()})
 		if err != nil {
 			return "", err
 		}
@@ -80,7 +81,7 @@ func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err e
 
 // push runs the stage "push" with its hooks, and returns the artifact as the registry has it.
 func (s buildStage) push(ctx context.Context, built *plugin.Artifact) (pushed *plugin.Artifact, err error) {
-	err = s.stage("push", s.app.Name, func() (string, error) {
+	err = s.Stage("push", s.app.Name, func() (string, error) {
 		registry, body, err := findPlugin(s.app.Registry, s.config.Plugins.Registry)
 		if err != nil {
 			return "", err
@@ -94,7 +95,7 @@ func (s buildStage) push(ctx context.Context, built *plugin.Artifact) (pushed *p
 			Body:       body,
 			Artifact:   built,
 			Entrypoint: s.config.entrypoint(s.app),
-			Output:     s.output(),
+			Output:     s.Output(),
 		})
 		if err != nil {
 			return "", err
@@ -113,12 +114,12 @@ func (s buildStage) toRecord(artifact *plugin.Artifact, builder string) (*deploy
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the artifact: %w", err)
 	}
-	description := s.attempt.output.Text(artifact.Description)
+	description := s.Log.RecordText(artifact.Description)
 	description = description[:min(len(description), maxDescription)]
-	record := &deploymentpb.Artifact{Plugin: builder, Description: recordText(description), Data: data}
+	record := &deploymentpb.Artifact{Plugin: builder, Description: description, Data: data}
 	record.Origin = builtOrigin(s.appPipeline, artifact)
 	if artifact.HostBound {
-		record.Host = s.config.Host
+		record.Host = s.Host
 	}
 	if image := artifact.Image; image != nil {
 		record.Image = &deploymentpb.Image{

@@ -20,7 +20,7 @@ func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	if err != nil {
 		return nil, err
 	}
-	from := s.spec.GetSource()
+	from := s.Spec.GetSource()
 	source := &deploymentpb.Source{
 		Url:    from.GetUrl(),
 		Ref:    from.GetRef(),
@@ -28,7 +28,7 @@ func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 		Path:   from.GetPath(),
 	}
 	f := &projectFolder{temp: temp, source: source}
-	err = s.stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
+	err = s.Stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
 	if err == nil && !f.unchanged && s.attempt.assign.GetGit().GetAutoInit() {
 		err = s.autoInit(f)
 	}
@@ -54,7 +54,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 			return "", err
 		}
 		running := jobpb.StageState_STAGE_STATE_RUNNING
-		s.attempt.updateStage(&jobpb.Stage{Name: "fetch", State: running, Commit: source.GetCommit()})
+		s.Log.SetStage(&jobpb.Stage{Name: "fetch", State: running, Commit: source.GetCommit()})
 	}
 	request := checkout.Request{
 		URL:         url,
@@ -64,11 +64,11 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		Path:        source.GetPath(),
 		Submodules:  s.attempt.assign.GetGit().GetSubmodules(),
 		NoOwnLogins: plugin.CheckLogins(ctx),
-		Output:      s.attempt,
+		Output:      s.Log,
 	}
 	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
 	// A preview may serve a commit although its last job did not get to all apps, or to "prepare".
-	if queuedByPolling && s.attempt.registration.GetPreview() == nil {
+	if queuedByPolling && s.Registration.GetPreview() == nil {
 		serving, err := s.servingCommit(ctx, source.GetUrl())
 		if err != nil {
 			return "", err
@@ -87,7 +87,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 	}
 	cache := checkout.Cache{Dir: cacheDir}
 	if s.attempt.lacksRunnerUser() {
-		cache.Partition = s.spec.GetProject()
+		cache.Partition = s.Spec.GetProject()
 	}
 	f.checkout, err = cache.Open(ctx, request, f.temp.Path)
 	if err != nil {
@@ -132,7 +132,7 @@ func newestCommit(ctx context.Context, url *remote.URL, credentials remote.Crede
 // servingCommit returns the commit of a repository from which all apps of the project serve in the job's workspace, or
 // "" if there is no such commit.
 func (s fetchStage) servingCommit(ctx context.Context, url string) (string, error) {
-	status, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.appRef("")})
+	status, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.AppRef("")})
 	if err != nil {
 		return "", fmt.Errorf("find the commit that serves: %w", err)
 	}

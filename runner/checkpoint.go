@@ -20,18 +20,18 @@ const (
 )
 
 func checkpointAPI(o *operation) checkpointpb.CheckpointServiceClient {
-	return checkpointpb.NewCheckpointServiceClient(o.config.Client.Conn())
+	return checkpointpb.NewCheckpointServiceClient(o.Conn)
 }
 
 // takeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up, forks or updates.
 func takeCheckpoint(ctx context.Context, o *operation) (c *checkpointpb.Checkpoint, err error) {
-	err = o.stage("take checkpoint", "", func() (string, error) {
+	err = o.Stage("take checkpoint", "", func() (string, error) {
 		c, err = askForCheckpoint(ctx, o)
 		if err != nil {
 			return "", err
 		}
 		for _, reason := range c.GetInexact() {
-			o.printf("Warning: the data is not all of one instant: %s.\n", reason)
+			o.Printf("Warning: the data is not all of one instant: %s.\n", reason)
 		}
 		if c.GetPause() == nil {
 			return "no app was paused", nil
@@ -47,7 +47,7 @@ func askForCheckpoint(ctx context.Context, o *operation) (*checkpointpb.Checkpoi
 	deadline := time.Now().Add(failoverLimit)
 	for {
 		isLast := time.Now().After(deadline)
-		request := &checkpointpb.TakeRequest{Fence: o.fence, SkipBroken: isLast && o.spec.BacksUpWorkspace()}
+		request := &checkpointpb.TakeRequest{Fence: o.Fence, SkipBroken: isLast && o.Spec.BacksUpWorkspace()}
 		answer, err := checkpointAPI(o).Take(ctx, request, client.Waits(checkpointLimit))
 		if !errs.Is(err, errs.Conflict) || isLast || task.Sleep(ctx, failoverPoll) != nil {
 			return answer.GetCheckpoint(), err

@@ -7,13 +7,14 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 )
 
 // configure gives a new deployment the configuration from the project file, before its instances start. The instances
 // of other deployments keep their configuration.
 func (s *deployStage) configure(ctx context.Context, deployment string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 	defer cancel()
 	if s.app.Policy != nil {
 		if err := afterCommit(ctx, s.operation, s.setPolicy); err != nil {
@@ -35,7 +36,7 @@ func (s *deployStage) setPolicy(ctx context.Context) error {
 	set := &configpb.SetPolicyRequest{Project: s.project.Name, App: s.app.Name, Policy: policyOf(s.app.Policy)}
 	_, err := s.configs.SetPolicy(ctx, set)
 	if errs.Is(err, errs.PermissionDenied) {
-		s.printf("Warning: the configuration policy stays as it is: %v.\n", err)
+		s.Printf("Warning: the configuration policy stays as it is: %v.\n", err)
 	} else if err != nil {
 		return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
 	}

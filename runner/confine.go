@@ -14,7 +14,7 @@ import (
 
 // lacksRunnerUser reports whether the job must do without the runner's user, and its files, environment and logins.
 func (a *attempt) lacksRunnerUser() bool {
-	return slices.Contains(a.registration.GetForbidden(), allowance.RunnerUser)
+	return slices.Contains(a.assign.GetRegistration().GetForbidden(), allowance.RunnerUser)
 }
 
 // confineContext returns a context that keeps the runner's environment and logins from a job that must not have them.
@@ -22,7 +22,7 @@ func confineContext(ctx context.Context, a *attempt) context.Context {
 	if a.lacksRunnerUser() {
 		ctx = plugin.WithoutLogins(ctx, a.job.GetSpec().GetProject())
 	}
-	if a.lacksRunnerUser() || a.registration.GetPreview() != nil {
+	if a.lacksRunnerUser() || a.assign.GetRegistration().GetPreview() != nil {
 		ctx = subprocess.WithoutSecrets(ctx)
 	}
 	return ctx
@@ -31,7 +31,7 @@ func confineContext(ctx context.Context, a *attempt) context.Context {
 // confineProject adapts the loaded project file to a preview, and lets it refuse what the job is forbidden.
 func (p *pipeline) confineProject() (err error) {
 	if p.folder.isPreview {
-		p.previews, err = confine.Project(p.project, p.folder.temp != nil, p.output())
+		p.previews, err = confine.Project(p.project, p.folder.temp != nil, p.Output())
 		if err != nil {
 			return err
 		}

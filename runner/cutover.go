@@ -10,6 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -35,7 +36,7 @@ func (d deployment) release(
 		return err
 	}
 	d.suspendPrevious(ctx, h)
-	if len(d.row.GetPorts()) > 0 && d.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+	if len(d.row.GetPorts()) > 0 && d.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		d.warnOfPorts(ctx, d.row.GetApp()) // An "up" warns at its end, for all of its apps.
 	}
 	d.awaitProxies(ctx)
@@ -48,22 +49,22 @@ func (d deployment) switchTraffic(
 ) error {
 	created, err := d.deployments.CreateRelease(ctx, &deploymentpb.CreateReleaseRequest{
 		App:          d.row.GetApp(),
-		Fence:        d.fence,
+		Fence:        d.Fence,
 		DeploymentId: d.row.GetId(),
 		Plugin:       name,
 	})
 	if err != nil {
 		return fmt.Errorf("record the release: %w", err)
 	}
-	finish := &deploymentpb.FinishReleaseRequest{Id: created.GetRelease().GetId(), Fence: d.fence}
-	req.Output = d.output()
+	finish := &deploymentpb.FinishReleaseRequest{Id: created.GetRelease().GetId(), Fence: d.Fence}
+	req.Output = d.Output()
 	released, err := releaser.Release(ctx, req)
 	if err == nil {
 		finish.Url = released.URL
 		finish.Data = released.Data
 	}
-	finish.Error = d.errorText(err)
-	recordCtx, cancel := recordContext(ctx)
+	finish.Error = d.Log.ErrorText(err)
+	recordCtx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	_, recordErr := d.deployments.FinishRelease(recordCtx, finish)
 	if err != nil {
@@ -125,7 +126,7 @@ func (d deployment) checkServing(ctx context.Context) error {
 		return errs.New(errs.Conflict,
 			"no instance of v%d is ready: see \"waypoint instance list -deployment=v%d\"", version, version)
 	}
-	d.printf("%d of %d instances of v%d are ready\n", ready, wanted, version)
+	d.Printf("%d of %d instances of v%d are ready\n", ready, wanted, version)
 	return nil
 }
 
@@ -142,7 +143,7 @@ func (d deployment) suspendPrevious(ctx context.Context, h history) {
 		err = previous.suspend(ctx)
 	}
 	if err != nil && !previous.lostWithSwarm(ctx, err) {
-		d.printf("v%d keeps running: %v\n", last.GetDeploymentSequence(), err)
+		d.Printf("v%d keeps running: %v\n", last.GetDeploymentSequence(), err)
 	}
 }
 
@@ -153,7 +154,7 @@ func (d deployment) suspend(ctx context.Context) error {
 		return nil
 	}
 	d.awaitRequests(ctx)
-	req := &plugin.SuspendRequest{Deployment: *d.describe(), Output: d.output()}
+	req := &plugin.SuspendRequest{Deployment: *d.describe(), Output: d.Output()}
 	if d.row.IsOver() {
 		req.Output = io.Discard // There is nothing to stop that users know of, and no rollback starts it again.
 	}

@@ -20,41 +20,41 @@ type databaseStage struct{ *operation }
 
 func (s databaseStage) job() *databases.Job {
 	return &databases.Job{
-		Conn:           s.config.Client.Conn(),
-		Fence:          s.fence,
-		Project:        s.spec.GetProject(),
-		Workspace:      s.spec.GetWorkspace(),
-		Forbidden:      s.attempt.registration.GetForbidden(),
-		Offline:        s.attempt.registration.GetOffline(),
-		Hide:           s.hide,
-		Host:           s.config.Host,
+		Conn:           s.Conn,
+		Fence:          s.Fence,
+		Project:        s.Spec.GetProject(),
+		Workspace:      s.Spec.GetWorkspace(),
+		Forbidden:      s.Registration.GetForbidden(),
+		Offline:        s.Registration.GetOffline(),
+		Hide:           s.Log.Hide,
+		Host:           s.Host,
 		Servers:        s.attempt.runner.serverAddrs(),
 		Programs:       containers.Programs{Entrypoint: s.config.findEntrypoint, Supervisor: s.config.findSupervisor},
-		Output:         s.attempt,
-		SkipStoreCheck: s.spec.GetSkipStoreCheck(),
-		Disposable:     s.attempt.isDisposable(),
-		PreviewLimits:  previewLimits(s.attempt.registration),
+		Output:         s.Log,
+		SkipStoreCheck: s.Spec.GetSkipStoreCheck(),
+		Disposable:     s.IsDisposable(),
+		PreviewLimits:  previewLimits(s.Registration),
 	}
 }
 
 // run does a job about one database.
 func (s databaseStage) run(ctx context.Context) error {
-	work := s.spec.GetDatabase()
-	switch s.spec.GetOperation() {
+	work := s.Spec.GetDatabase()
+	switch s.Spec.GetOperation() {
 	case jobpb.Operation_OPERATION_DATABASE_DESTROY:
-		return s.stage("destroy", work.GetName(), func() (string, error) {
+		return s.Stage("destroy", work.GetName(), func() (string, error) {
 			return s.job().Destroy(ctx, work.GetName(), work.GetForce())
 		})
 	case jobpb.Operation_OPERATION_DATABASE_REPLACE:
-		return s.stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
+		return s.Stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
 	case jobpb.Operation_OPERATION_DATABASE_UPGRADE:
 		return s.upgrade(ctx, work)
 	case jobpb.Operation_OPERATION_DATABASE_REPAIR:
-		return s.stage("repair", work.GetName(), func() (string, error) {
+		return s.Stage("repair", work.GetName(), func() (string, error) {
 			return s.job().Repair(ctx, work.GetName(), work.GetForce())
 		})
 	}
-	return s.stage("restore", work.GetAs(), func() (string, error) {
+	return s.Stage("restore", work.GetAs(), func() (string, error) {
 		status, err := s.job().Restore(ctx, work)
 		return status.GetSummary(), err
 	})
@@ -64,9 +64,9 @@ func (s databaseStage) run(ctx context.Context) error {
 func (s databaseStage) upgrade(ctx context.Context, work *jobpb.DatabaseWork) error {
 	u := &databases.Upgrade{Job: s.job(), Name: work.GetName(), Image: work.GetImage()}
 	step := func(name string, do func(context.Context) (string, error)) error {
-		return s.stage(name, work.GetName(), func() (string, error) { return do(ctx) })
+		return s.Stage(name, work.GetName(), func() (string, error) { return do(ctx) })
 	}
-	if s.spec.GetLost() != nil {
+	if s.Spec.GetLost() != nil {
 		return step("settle", u.Settle)
 	}
 	err := step("prepare", u.Prepare)
@@ -89,7 +89,7 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 	}
 	for _, block := range p.project.Databases {
 		var status *databasepb.Status
-		err := s.stage("database", block.Name, func() (_ string, err error) {
+		err := s.Stage("database", block.Name, func() (_ string, err error) {
 			status, err = s.applyOrFind(ctx, job, block)
 			return status.GetSummary(), err
 		})
@@ -107,7 +107,7 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 			}
 		}
 	}
-	s.setSecrets(p.project.Secrets)
+	s.SetSecrets(p.project.Secrets)
 	return nil
 }
 
@@ -137,8 +137,8 @@ func (s databaseStage) connect(ctx context.Context, p *pipeline, db *databasepb.
 func (s databaseStage) applyOrFind(
 	ctx context.Context, job *databases.Job, block *projectfile.Database,
 ) (*databasepb.Status, error) {
-	if s.spec.GetApp() == "" {
-		return job.Apply(ctx, block, s.spec.GetForce())
+	if s.Spec.GetApp() == "" {
+		return job.Apply(ctx, block, s.Spec.GetForce())
 	}
 	status, err := job.Find(ctx, block.Name)
 	if err == nil && status.GetDatabase().GetState() != databasepb.State_STATE_READY {
@@ -154,18 +154,18 @@ func (s databaseStage) checkBlocks(ctx context.Context, p *pipeline) error {
 		return err
 	}
 	former := databases.Former{
-		Apps:    p.attempt.registration.GetApps(),
+		Apps:    p.Registration.GetApps(),
 		Volumes: slices.Concat(p.known.Volumes, p.known.Left),
 	}
 	for _, block := range p.project.Databases {
-		if err := s.job().CheckFormer(ctx, block, former, s.spec.GetSwitchDatabase()); err != nil {
+		if err := s.job().CheckFormer(ctx, block, former, s.Spec.GetSwitchDatabase()); err != nil {
 			return err
 		}
 	}
-	return s.job().CheckBlocks(ctx, p.project.Databases, apps, s.spec.GetSwitchDatabase())
+	return s.job().CheckBlocks(ctx, p.project.Databases, apps, s.Spec.GetSwitchDatabase())
 }
 
 // checkRelease refuses to go back to a deployment that uses another database, unless the user has allowed that.
 func (s databaseStage) checkRelease(ctx context.Context, d *deploymentpb.Deployment) error {
-	return s.job().CheckRelease(ctx, d, s.spec.GetSwitchDatabase())
+	return s.job().CheckRelease(ctx, d, s.Spec.GetSwitchDatabase())
 }

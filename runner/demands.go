@@ -59,7 +59,7 @@ func CheckAllowances(project string, demands map[string]plugin.Demands, granted 
 func (p *pipeline) checkDemands(ctx context.Context, apps []*projectfile.App) error {
 	table := p.config.Plugins
 	all := DemandsOf(p.project, apps, table)
-	found := []error{CheckAllowances(p.project.Name, all, p.attempt.registration.GetAllowances().Granted())}
+	found := []error{CheckAllowances(p.project.Name, all, p.Registration.GetAllowances().Granted())}
 	for _, app := range apps {
 		demands := all[app.Name]
 		platform, _, _ := findPlugin(app.Deploy, table.Platform) // Check has reported the error.
@@ -93,7 +93,7 @@ func demandsRecord(demands plugin.Demands) *deploymentpb.Demands {
 // checkAllowed returns an error if the deployment must not start instances, because an admin has taken away an
 // allowance that it needs.
 func (d deployment) checkAllowed() error {
-	missing := allowance.Missing(d.row.GetDemands().GetAllowances(), d.attempt.registration.GetAllowances().Granted())
+	missing := allowance.Missing(d.row.GetDemands().GetAllowances(), d.Registration.GetAllowances().Granted())
 	if len(missing) == 0 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/token"
 	"waypoint/runner/confine"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -48,7 +49,7 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		return nil, s.skip("deploy", why)
 	}
 	beforeChange(ctx, s.pipeline)
-	err = s.stage("deploy", s.app.Name, func() (_ string, err error) {
+	err = s.Stage("deploy", s.app.Name, func() (_ string, err error) {
 		if record == nil {
 			record, err = s.findArtifact(ctx)
 			if err != nil {
@@ -98,7 +99,7 @@ func describeDeployment(d *deploymentpb.Deployment) string {
 }
 
 func (s *deployStage) findArtifact(ctx context.Context) (*deploymentpb.Artifact, error) {
-	request := &deploymentpb.GetArtifactRequest{Id: s.spec.GetArtifactId()}
+	request := &deploymentpb.GetArtifactRequest{Id: s.Spec.GetArtifactId()}
 	if request.Id == "" {
 		request.App = s.ref()
 	}
@@ -140,12 +141,12 @@ func (s *deployStage) plan(
 		Ports:      portsForPlugin(s.ports),
 		Settings:   settingsOf(s.app),
 		Lifetime:   pluginLifetime(s.app.Lifetime()),
-		Output:     s.output(),
+		Output:     s.Output(),
 		Known:      s.known,
 		Siblings:   s.siblings(),
 		Labels:     machineLabels(s.config),
 		DryRun:     dryRun,
-		ShareData:  s.spec.GetShareData(),
+		ShareData:  s.Spec.GetShareData(),
 		Hosts:      s.hosts,
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
@@ -175,7 +176,7 @@ func (s *deployStage) deployArtifact(
 		return nil, err
 	}
 	if s.app.Service.GetImageHealth() != nil && s.app.Service.GetHealth() == nil {
-		s.printf("Warning: the image of %s has no HEALTHCHECK, so it may count as ready too early: "+
+		s.Printf("Warning: the image of %s has no HEALTHCHECK, so it may count as ready too early: "+
 			"give it a health check.\n", s.app.Name)
 	}
 	if prepared := s.prepared[s.app.Name]; prepared != nil {
@@ -183,14 +184,14 @@ func (s *deployStage) deployArtifact(
 	}
 	create := &deploymentpb.CreateDeploymentRequest{
 		App:        s.ref(),
-		Fence:      s.fence,
+		Fence:      s.Fence,
 		ArtifactId: record.GetId(),
 		Plugin:     pluginName(s.app.Deploy),
 		Instances:  uint32(plan.Instances),
 		Entrypoint: plan.Entrypoint,
 		Data:       plan.Data,
 		Service:    s.app.Service,
-		Storage:    storageRecord(plan, s.attempt.registration.GetRecordsVolumeIds()),
+		Storage:    storageRecord(plan, s.Registration.GetRecordsVolumeIds()),
 		Schedules:  s.app.Schedules,
 		Demands:    demandsRecord(plan.Demands),
 		Ports:      s.ports,
@@ -203,7 +204,7 @@ func (s *deployStage) deployArtifact(
 	}
 	create.Storage.Database = s.origin.GetDatabase()
 	if plan.HostBound {
-		create.Host = s.config.Host
+		create.Host = s.Host
 	}
 	created, err := token.CreateDeployment(ctx, s.deployments, create)
 	if err != nil {
@@ -218,7 +219,7 @@ func (s *deployStage) deployArtifact(
 	req.Entrypoint.ServerCA = created.GetServerCa()
 	req.Entrypoint.Token = created.GetEntrypointToken()
 	if !plan.PrintsToken {
-		s.hide(req.Entrypoint.Token)
+		s.Log.Hide(req.Entrypoint.Token)
 	}
 	s.hadRules = created.GetHasRules()
 	return s.runDeploy(ctx, platform, req, d)
@@ -230,8 +231,8 @@ func (s *deployStage) runDeploy(
 	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment,
 ) (*deploymentpb.Deployment, error) {
 	url, err := s.startInstances(ctx, platform, req, d)
-	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: s.fence, Url: url, Error: s.errorText(err)}
-	recordCtx, cancel := recordContext(ctx)
+	finish := &deploymentpb.FinishDeploymentRequest{Id: d.GetId(), Fence: s.Fence, Url: url, Error: s.Log.ErrorText(err)}
+	recordCtx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	finished, recordErr := s.deployments.FinishDeployment(recordCtx, finish)
 	if err != nil {
@@ -312,9 +313,9 @@ func (s *deployStage) callDeploy(
 // fromRecord is the inverse of buildStage.toRecord. It returns an error if the artifact exists only
 // on another machine.
 func (s *deployStage) fromRecord(record *deploymentpb.Artifact) (*plugin.Artifact, error) {
-	if host := record.GetHost(); host != "" && host != s.config.Host {
+	if host := record.GetHost(); host != "" && host != s.Host {
 		return nil, errs.New(errs.Invalid, "artifact %s exists only on host %s, not on %s: "+
-			"build it again, or use a runner on that host", record.GetDescription(), host, s.config.Host)
+			"build it again, or use a runner on that host", record.GetDescription(), host, s.Host)
 	}
 	artifact := &plugin.Artifact{Description: record.GetDescription(), HostBound: record.GetHost() != ""}
 	if image := record.GetImage(); image != nil {
@@ -362,7 +363,7 @@ func (s *deployStage) siblings() []plugin.Sibling {
 		if app.Name == s.app.Name || app.Deploy == nil {
 			continue
 		}
-		sibling := plugin.Sibling{App: appPipeline{s.pipeline, app}.pluginApp(), InJob: s.spec.GetApp() == ""}
+		sibling := plugin.Sibling{App: appPipeline{s.pipeline, app}.pluginApp(), InJob: s.Spec.GetApp() == ""}
 		if app.Deploy.Use != nil && pluginName(app.Deploy) == pluginName(s.app.Deploy) {
 			sibling.Body = app.Deploy.Use
 		}

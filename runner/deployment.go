@@ -14,6 +14,7 @@ import (
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/protocol"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -31,7 +32,7 @@ func (o *operation) deployment(row *deploymentpb.Deployment) deployment { return
 // describe identifies the deployment to its platform.
 func (d deployment) describe() *plugin.Deployment {
 	return &plugin.Deployment{
-		App:      d.appOf(d.row.GetApp()),
+		App:      d.AppOf(d.row.GetApp()),
 		ID:       d.row.GetId(),
 		Sequence: d.row.GetSequence(),
 		Data:     d.row.GetData(),
@@ -44,7 +45,7 @@ func (d deployment) startLimit() time.Duration { return connectLimit + d.row.Get
 
 // isHere reports whether this machine can act on the deployment.
 func (d deployment) isHere() bool {
-	return d.row.GetHost() == "" || d.row.GetHost() == d.config.Host
+	return d.row.GetHost() == "" || d.row.GetHost() == d.Host
 }
 
 // suspender returns the deployment's platform if that platform stops the instances which do not serve. Otherwise it
@@ -63,7 +64,7 @@ func (d deployment) start(ctx context.Context) error {
 	if err := d.checkAllowed(); err != nil {
 		return err
 	}
-	return d.restore(ctx, &plugin.RestoreRequest{ShareData: d.spec.GetShareData()})
+	return d.restore(ctx, &plugin.RestoreRequest{ShareData: d.Spec.GetShareData()})
 }
 
 // undoStop starts the instances of the serving deployment, which may have been stopped for another deployment.
@@ -86,7 +87,7 @@ func (d deployment) restore(ctx context.Context, req *plugin.RestoreRequest) err
 			d.row.GetSequence(), d.row.GetHost())
 	}
 	req.Deployment = *d.describe()
-	req.Output = d.output()
+	req.Output = d.Output()
 	req.ServerAddrs = d.attempt.runner.serverAddrs()
 	if err := restorer.Restore(ctx, req); err != nil {
 		return fmt.Errorf("start the instances of v%d: %w", d.row.GetSequence(), err)
@@ -101,7 +102,7 @@ func (d deployment) startAgain(ctx context.Context) {
 		return
 	}
 	if err := d.undoStop(ctx); err != nil {
-		d.printf("v%d does not run: %v\n", d.row.GetSequence(), err)
+		d.Printf("v%d does not run: %v\n", d.row.GetSequence(), err)
 		return
 	}
 	version := d.row.GetSequence()
@@ -109,12 +110,12 @@ func (d deployment) startAgain(ctx context.Context) {
 	ready, err := d.awaitReady(ctx, limit)
 	switch {
 	case err != nil:
-		d.printf("v%d was started again: %v\n", version, err)
+		d.Printf("v%d was started again: %v\n", version, err)
 	case ready < int(d.row.GetInstances()):
-		d.printf("v%d was started again, but %d of %d instances are ready after %s: see \"waypoint status\"\n",
+		d.Printf("v%d was started again, but %d of %d instances are ready after %s: see \"waypoint status\"\n",
 			version, ready, d.row.GetInstances(), limit)
 	default:
-		d.printf("v%d runs again\n", version)
+		d.Printf("v%d runs again\n", version)
 	}
 }
 
@@ -126,16 +127,16 @@ func (d deployment) awaitRequests(ctx context.Context) {
 		return
 	}
 	defer d.warnOfRuns(ctx)
-	api := hostnamepb.NewHostnameServiceClient(d.config.Client.Conn())
+	api := hostnamepb.NewHostnameServiceClient(d.Conn)
 	req := &hostnamepb.DrainRequest{DeploymentId: d.row.GetId()}
 	answer, err := api.Drain(ctx, req, client.Waits(protocol.DrainTimeout))
 	switch {
 	case errs.Is(err, errs.Conflict):
 		// The deployment serves.
 	case err != nil:
-		d.printf("v%d: cannot wait for its requests to end: %v\n", d.row.GetSequence(), err)
+		d.Printf("v%d: cannot wait for its requests to end: %v\n", d.row.GetSequence(), err)
 	case answer.GetRequests() > 0:
-		d.printf("v%d: %d requests have not ended within %s\n",
+		d.Printf("v%d: %d requests have not ended within %s\n",
 			d.row.GetSequence(), answer.GetRequests(), protocol.DrainTimeout)
 	}
 }
@@ -148,7 +149,7 @@ func (d deployment) lostWithSwarm(ctx context.Context, err error) bool {
 	if !ok || other.Here == "" {
 		return false
 	}
-	runners := runnerpb.NewRunnerServiceClient(d.config.Client.Conn())
+	runners := runnerpb.NewRunnerServiceClient(d.Conn)
 	recorded, err := runners.GetSwarm(ctx, &runnerpb.GetSwarmRequest{})
 	if err != nil || recorded.GetSwarm().GetId() != other.Here {
 		return false
@@ -167,7 +168,7 @@ func (d deployment) lostWithSwarm(ctx context.Context, err error) bool {
 func (d deployment) callDestroy(ctx context.Context, platform plugin.Platform) error {
 	d.attempt.deploying.Lock()
 	defer d.attempt.deploying.Unlock()
-	return platform.Destroy(ctx, &plugin.DestroyRequest{Deployment: *d.describe(), Output: d.output()})
+	return platform.Destroy(ctx, &plugin.DestroyRequest{Deployment: *d.describe(), Output: d.Output()})
 }
 
 // destroy removes the instances, and records that the deployment is destroyed.
@@ -179,17 +180,17 @@ func (d deployment) destroy(ctx context.Context) error {
 	d.awaitRequests(ctx)
 	err = d.callDestroy(ctx, platform)
 	if d.lostWithSwarm(ctx, err) {
-		d.printf("v%d was a service of an earlier or another swarm; "+
+		d.Printf("v%d was a service of an earlier or another swarm; "+
 			"if that still exists, remove it there with \"docker service rm\"\n", d.row.GetSequence())
 	} else if err != nil {
 		return err
 	}
-	recordCtx, cancel := recordContext(ctx)
+	recordCtx, cancel := job.RecordContext(ctx)
 	defer cancel()
-	req := &deploymentpb.DestroyDeploymentRequest{Id: d.row.GetId(), Fence: d.fence}
+	req := &deploymentpb.DestroyDeploymentRequest{Id: d.row.GetId(), Fence: d.Fence}
 	if _, err := d.deployments.DestroyDeployment(recordCtx, req); err != nil {
 		return fmt.Errorf("record that it is destroyed: %w", err)
 	}
-	d.printf("destroyed v%d of %s\n", d.row.GetSequence(), d.row.GetApp().GetApp())
+	d.Printf("destroyed v%d of %s\n", d.row.GetSequence(), d.row.GetApp().GetApp())
 	return nil
 }

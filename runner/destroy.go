@@ -18,19 +18,19 @@ const JobDeployments = 1000
 type destroyStage struct{ *operation }
 
 func (s destroyStage) run(ctx context.Context) error {
-	return s.stage("destroy", s.spec.GetApp(), func() (string, error) {
-		if len(s.spec.GetDeploymentIds()) == 0 {
-			return s.destroyListed(ctx, s.spec.GetApp())
+	return s.Stage("destroy", s.Spec.GetApp(), func() (string, error) {
+		if len(s.Spec.GetDeploymentIds()) == 0 {
+			return s.destroyListed(ctx, s.Spec.GetApp())
 		}
 		var list []*deploymentpb.Deployment
-		for _, id := range s.spec.GetDeploymentIds() {
+		for _, id := range s.Spec.GetDeploymentIds() {
 			d, err := s.getDeployment(ctx, id)
 			if err != nil {
 				return "", err
 			}
-			if d.GetApp().GetProject() != s.spec.GetProject() {
+			if d.GetApp().GetProject() != s.Spec.GetProject() {
 				return "", errs.New(errs.Invalid, "deployment %s does not belong to project %s",
-					id, s.spec.GetProject())
+					id, s.Spec.GetProject())
 			}
 			if d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED {
 				list = append(list, d)
@@ -53,7 +53,7 @@ func (s destroyStage) destroyListed(ctx context.Context, app string) (string, er
 	seen := map[string]bool{}
 	var all []*deploymentpb.Deployment
 	for {
-		list, err := s.listDeployments(ctx, s.appRef(app))
+		list, err := s.listDeployments(ctx, s.AppRef(app))
 		if err != nil {
 			return "", err
 		}
@@ -88,7 +88,7 @@ func (s destroyStage) destroyAll(ctx context.Context, list []*deploymentpb.Deplo
 			continue
 		}
 		if err := s.deployment(d).destroy(ctx); err != nil {
-			s.printf("destroy v%d: %v\n", d.GetSequence(), err)
+			s.Printf("destroy v%d: %v\n", d.GetSequence(), err)
 			if firstErr == nil {
 				firstErr = fmt.Errorf("destroy v%d: %w", d.GetSequence(), err)
 			}
@@ -126,7 +126,7 @@ func (s destroyStage) summary(list []*deploymentpb.Deployment) string {
 // beingDestroyed returns the IDs of the project's deployments that a queued or running job destroys on a host.
 func (s destroyStage) beingDestroyed(ctx context.Context, host string) (map[string]bool, error) {
 	pending, err := s.jobs.List(ctx, &jobpb.ListRequest{
-		Project: s.spec.GetProject(),
+		Project: s.Spec.GetProject(),
 		States:  []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING},
 	})
 	if err != nil {
@@ -153,13 +153,13 @@ func (s destroyStage) queueOnHost(ctx context.Context, host string, list []*depl
 	}
 	spec := &jobpb.Spec{
 		Operation:   jobpb.Operation_OPERATION_DESTROY,
-		Project:     s.spec.GetProject(),
-		App:         s.spec.GetApp(),
-		Workspace:   s.spec.GetWorkspace(),
+		Project:     s.Spec.GetProject(),
+		App:         s.Spec.GetApp(),
+		Workspace:   s.Spec.GetWorkspace(),
 		Target:      &jobpb.Target{Host: host},
 		MaxAttempts: 3,
 		// For a prune this is not 0, and makes the job call stillSurplus.
-		PruneRetain: s.spec.GetPruneRetain(),
+		PruneRetain: s.Spec.GetPruneRetain(),
 	}
 	for _, d := range list {
 		if !hasJob[d.GetId()] {
@@ -174,6 +174,6 @@ func (s destroyStage) queueOnHost(ctx context.Context, host string, list []*depl
 	if err != nil {
 		return err
 	}
-	s.printf("job %s will destroy %d deployments on host %s\n", answer.GetJob().GetId(), len(spec.DeploymentIds), host)
+	s.Printf("job %s will destroy %d deployments on host %s\n", answer.GetJob().GetId(), len(spec.DeploymentIds), host)
 	return nil
 }

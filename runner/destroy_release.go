@@ -59,8 +59,8 @@ func (s destroyStage) destroyReleasesOf(ctx context.Context, ref *apppb.Ref, lis
 		if !ok {
 			continue
 		}
-		s.printf("destroy the release of %s\n", ref.GetApp())
-		req := &plugin.DestroyReleaseRequest{App: s.appOf(ref), Data: data, Output: s.attempt}
+		s.Printf("destroy the release of %s\n", ref.GetApp())
+		req := &plugin.DestroyReleaseRequest{App: s.AppOf(ref), Data: data, Output: s.Log}
 		if err := destroyer.DestroyRelease(ctx, req); err != nil {
 			return fmt.Errorf("destroy the release: %w", err)
 		}

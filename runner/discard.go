@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -27,12 +28,12 @@ func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment
 	for _, i := range instances[:min(len(instances), failedShown)] {
 		text := strings.TrimRight(lastOutput(ctx, o, i, lastLines), "\n")
 		if text != "" {
-			o.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
+			o.Printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
 	}
 	if wantsPID1 && d.GetEntrypoint() {
-		o.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
+		o.Printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
 			"set %s=1 in the static environment of app %q\n", plugin.EnvYield, d.GetApp().GetApp())
 	}
 }
@@ -61,7 +62,7 @@ func lastOutput(ctx context.Context, o *operation, i instance, lines uint32) str
 		answer, err := stream.Recv()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				o.printf("read the output of instance %s: %v\n", shortID(i.id), err)
+				o.Printf("read the output of instance %s: %v\n", shortID(i.id), err)
 			}
 			return text.String()
 		}
@@ -84,11 +85,11 @@ func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
-	if s.spec.GetKeepFailed() {
-		s.printf("v%d is kept; remove it with: waypoint destroy -app=%s -deployment=v%d\n",
+	if s.Spec.GetKeepFailed() {
+		s.Printf("v%d is kept; remove it with: waypoint destroy -app=%s -deployment=v%d\n",
 			d.GetSequence(), d.GetApp().GetApp(), d.GetSequence())
 	} else if err := s.deployment(d).destroy(ctx); err != nil {
-		s.printf("destroy v%d: %v; try again with: waypoint destroy -app=%s -deployment=v%d\n",
+		s.Printf("destroy v%d: %v; try again with: waypoint destroy -app=%s -deployment=v%d\n",
 			d.GetSequence(), err, d.GetApp().GetApp(), d.GetSequence())
 	}
 	serving := s.serving(ctx)
@@ -97,14 +98,14 @@ func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	case s.replaced:
 		s.deployment(serving).startAgain(ctx)
 	default:
-		s.printf("v%d still serves\n", serving.GetSequence())
+		s.Printf("v%d still serves\n", serving.GetSequence())
 	}
 }
 
 // discardUnreleased discards the deployment unless its release has begun, because the release may have directed traffic
 // to it.
 func (s *deployStage) discardUnreleased(ctx context.Context, d *deploymentpb.Deployment) {
-	listing, cancel := recordContext(ctx)
+	listing, cancel := job.RecordContext(ctx)
 	defer cancel()
 	answer, err := s.deployments.ListReleases(listing, &deploymentpb.ListReleasesRequest{App: s.ref()})
 	begun := slices.ContainsFunc(answer.GetReleases(), func(r *deploymentpb.Release) bool {

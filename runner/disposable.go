@@ -11,15 +11,10 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// isDisposable reports whether the job's workspace is a fork or a preview.
-func (a *attempt) isDisposable() bool {
-	return a.registration.GetFork() != nil || a.registration.GetPreview() != nil
-}
-
 // checkForkComplete refuses to work in a fork that lacks data. Even evaluating the project file could generate a secret
 // in the place of one that is still to be copied.
-func (a *attempt) checkForkComplete() error {
-	if fork := a.registration.GetFork(); fork != nil && !fork.GetComplete() {
+func checkForkComplete(o *operation) error {
+	if fork := o.Registration.GetFork(); fork != nil && !fork.GetComplete() {
 		return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
 	}
 	return nil
@@ -27,14 +22,14 @@ func (a *attempt) checkForkComplete() error {
 
 // isolate keeps the apps of a fork, a preview or a trial away from the data of other workspaces.
 func isolate(p *pipeline) error {
-	known := p.attempt.registration
-	if p.spec.GetRehearsal() {
+	known := p.Registration
+	if p.Spec.GetRehearsal() {
 		for _, app := range p.project.Apps {
 			disown(app)
 		}
 	}
 	if known.GetPreview() == nil && (known.GetIsolation() != nil || known.GetOffline()) {
-		confine.Fork(p.project, known, p.folder.temp != nil, p.output())
+		confine.Fork(p.project, known, p.folder.temp != nil, p.Output())
 	}
 	if known.GetIsolation() == nil {
 		return nil
@@ -42,7 +37,7 @@ func isolate(p *pipeline) error {
 	if p.replay != nil {
 		known.Isolation.SourceVariables = nil // The recipes have their values.
 	}
-	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.spec.GetVariables(), Output: p.output()}
+	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.Spec.GetVariables(), Output: p.Output()}
 	return values.Apply(p.project)
 }
 
@@ -56,15 +51,15 @@ func disown(app *projectfile.App) {
 
 // adaptToDisposable takes out of the project file what a fork or a preview does not get, and says so.
 func adaptToDisposable(p *pipeline) {
-	if !p.attempt.isDisposable() {
+	if !p.IsDisposable() {
 		return
 	}
 	for _, app := range p.project.Apps {
 		if len(app.Backups) > 0 {
-			p.printf("%s: the volumes of a fork or a preview have no backups\n", app.Name)
+			p.Printf("%s: the volumes of a fork or a preview have no backups\n", app.Name)
 		}
 		if len(app.Ports) > 0 {
-			p.printf("%s: a fork or a preview publishes no ports\n", app.Name)
+			p.Printf("%s: a fork or a preview publishes no ports\n", app.Name)
 		}
 		app.Backups = nil
 		app.Ports = nil
@@ -73,12 +68,12 @@ func adaptToDisposable(p *pipeline) {
 
 // existingArtifact returns the app's newest artifact if the job is to do without a build, and otherwise nil.
 func (s buildStage) existingArtifact(ctx context.Context) (*deploymentpb.Artifact, error) {
-	if !s.spec.GetSkipBuild() {
+	if !s.Spec.GetSkipBuild() {
 		return nil, nil
 	}
 	answer, err := s.deployments.GetArtifact(ctx, &deploymentpb.GetArtifactRequest{App: s.ref()})
 	if errs.Is(err, errs.NotFound) {
-		s.printf("%s has no artifact yet, so it is built\n", s.app.Name)
+		s.Printf("%s has no artifact yet, so it is built\n", s.app.Name)
 		return nil, nil
 	}
 	if err != nil {

@@ -73,7 +73,7 @@ func (f *projectFolder) load(
 	if provider != nil {
 		options.Provider = *provider
 		options.RunsWithoutURL = provider.runsWithoutURL
-		known := provider.op.attempt.registration
+		known := provider.op.Registration
 		options.Preview = known.GetPreview().GetNumber()
 		options.Sources = known.GetIsolation().GetSources()
 		options.AsSource = known.GetFork().GetIsRehearsal()
@@ -138,23 +138,23 @@ func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.isPreview = s.attempt.registration.GetPreview() != nil
+	f.isPreview = s.Registration.GetPreview() != nil
 	f.isLimited = s.attempt.lacksRunnerUser()
 	return f, nil
 }
 
 func (s fetchStage) open(ctx context.Context) (*projectFolder, error) {
 	switch {
-	case s.spec.GetFilesVersion() != 0:
+	case s.Spec.GetFilesVersion() != 0:
 		return s.openStored()
-	case s.spec.GetUploadId() != "":
+	case s.Spec.GetUploadId() != "":
 		return s.openUpload(ctx)
-	case s.spec.GetSource().GetUrl() != "":
+	case s.Spec.GetSource().GetUrl() != "":
 		return s.openCheckout(ctx)
 	case s.attempt.lacksRunnerUser() && (s.attempt.job.GetConfined() || s.attempt.job.GetLimited()):
-		return nil, allowance.Refuse(s.spec.GetProject(), allowance.RunnerUser, "a folder of the runner's machine")
+		return nil, allowance.Refuse(s.Spec.GetProject(), allowance.RunnerUser, "a folder of the runner's machine")
 	}
-	return localFolder(ctx, s.spec)
+	return localFolder(ctx, s.Spec)
 }
 
 // openUpload gets the folder that a user has sent for the job.
@@ -163,7 +163,7 @@ func (s fetchStage) openUpload(ctx context.Context) (*projectFolder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &projectFolder{path: temp.Path, source: s.spec.GetSource(), temp: temp}
+	f := &projectFolder{path: temp.Path, source: s.Spec.GetSource(), temp: temp}
 	if err := s.download(ctx, temp); err != nil {
 		s.remove(f)
 		return nil, err
@@ -188,16 +188,16 @@ func (s fetchStage) remove(f *projectFolder) {
 func (s fetchStage) download(ctx context.Context, to *statedir.Temp) error {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
-	client := uploadpb.NewUploadServiceClient(s.config.Client.Conn())
+	client := uploadpb.NewUploadServiceClient(s.Conn)
 	retry := func(err error) bool { return errs.Is(err, errs.Unavailable) }
 	policy := resume.Policy{MinPause: retryMin, MaxPause: retryMax, Retry: retry}
 	err := policy.Run(ctx, func(ctx context.Context, _ func()) error {
 		if err := to.Clear(); err != nil {
 			return err
 		}
-		files, err := receiveFolder(ctx, client, s.spec.GetUploadId(), to.Path)
+		files, err := receiveFolder(ctx, client, s.Spec.GetUploadId(), to.Path)
 		if err == nil {
-			s.printf("the project's folder has %s\n", amount.Count(files, "file"))
+			s.Printf("the project's folder has %s\n", amount.Count(files, "file"))
 		}
 		return err
 	})

@@ -36,7 +36,7 @@ func adoptImageHealth(ctx context.Context, p appPipeline, artifact *plugin.Artif
 		return err
 	}
 	defer e.Close()
-	image, err := e.Images.Provide(ctx, artifact, p.output())
+	image, err := e.Images.Provide(ctx, artifact, p.Output())
 	if err != nil {
 		return fmt.Errorf("read the HEALTHCHECK of %s: %w", artifact.Description, err)
 	}

@@ -17,13 +17,13 @@ import (
 // createVolumes makes volumes that users fill before any app has them. For an import it also pulls the images, so that
 // the site is not down for that.
 func createVolumes(ctx context.Context, o *operation) error {
-	for _, imported := range o.spec.GetImport().GetImages() {
+	for _, imported := range o.Spec.GetImport().GetImages() {
 		if _, err := chooseImported(ctx, o, imported, ""); err != nil {
 			return err
 		}
 	}
-	for _, name := range o.spec.GetNewVolumes() {
-		err := o.stage("volume "+name, "", func() (string, error) { return o.copies(o.appRef("")).Ensure(ctx, name) })
+	for _, name := range o.Spec.GetNewVolumes() {
+		err := o.Stage("volume "+name, "", func() (string, error) { return o.copies(o.AppRef("")).Ensure(ctx, name) })
 		if err != nil {
 			return err
 		}
@@ -41,13 +41,13 @@ func chooseImported(
 	}
 	defer e.Close()
 	source := registry.LoopbackAddr + "/" + images.SentRepository + "@" + imported.GetDigest()
-	found, err := e.Images.Find(ctx, source, &plugin.Artifact{}, o.output())
+	found, err := e.Images.Find(ctx, source, &plugin.Artifact{}, o.Output())
 	if err != nil {
 		return tags.Choice{}, fmt.Errorf("get the imported image %s: %w", imported.GetName(), err)
 	}
 	if found.Architecture != "" && found.Architecture != runtime.GOARCH {
 		return tags.Choice{}, errs.New(errs.Invalid, "the image %s is for %s, and %s is an %s machine: "+
-			`move the data with "waypoint volume cp" instead`, imported.GetName(), found.Architecture, o.config.Host, runtime.GOARCH)
+			`move the data with "waypoint volume cp" instead`, imported.GetName(), found.Architecture, o.Host, runtime.GOARCH)
 	}
 	origin := tags.Describe(imported.GetName(), found)
 	origin.Digest = imported.GetOriginDigest()

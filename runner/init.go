@@ -36,13 +36,13 @@ func (s initStage) run(ctx context.Context) error {
 		return err
 	}
 	defer fetch.remove(p.folder)
-	return p.stage("check", "", s.check)
+	return p.Stage("check", "", s.check)
 }
 
 func (s initStage) check() (string, error) {
 	p := s.pipeline
-	options := p.folder.options(p.spec, p.attempt.stored, p.keepsDirectories())
-	options.Legacy = legacyOf(p.attempt.registration)
+	options := p.folder.options(p.Spec, p.attempt.stored, p.keepsDirectories())
+	options.Legacy = legacyOf(p.Registration)
 	options.Placeholders = true
 	var err error
 	p.project, err = projectfile.LoadProject(projectfile.In(p.folder.path, options), options)
@@ -50,7 +50,7 @@ func (s initStage) check() (string, error) {
 		return "", err
 	}
 	defer p.project.Close()
-	p.setSecrets(p.project.Secrets)
+	p.SetSecrets(p.project.Secrets)
 	if _, err := p.apps(); err != nil {
 		return "", err
 	}
@@ -78,7 +78,7 @@ func (s initStage) report(review *Review) *jobpb.Report {
 	for _, mistake := range slices.Concat(p.project.Warnings, p.project.Unsupported) {
 		warnings = append(warnings, hclfile.Mistakes{mistake}.Error())
 	}
-	notAllowed := CheckAllowances(p.project.Name, review.Demands, p.attempt.registration.GetAllowances().Granted())
+	notAllowed := CheckAllowances(p.project.Name, review.Demands, p.Registration.GetAllowances().Granted())
 	for _, err := range slices.Concat(review.Values, review.Lacking, []error{notAllowed}) {
 		if err != nil {
 			refused = append(refused, err.Error())
@@ -107,7 +107,7 @@ func (s initStage) sentences(texts []string) (list []string) {
 	size := 0
 	for i, text := range texts {
 		text = strings.ReplaceAll(text, s.pipeline.folder.path+"/", "./")
-		text = recordText(s.pipeline.attempt.output.Text(text))
+		text = s.pipeline.Log.RecordText(text)
 		size += len(text)
 		if size > maxReportText || i == maxReportNames-1 {
 			return append(list, fmt.Sprintf("%d more are not shown.", len(texts)-i))

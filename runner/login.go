@@ -27,12 +27,12 @@ func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 	}
 	if err != nil {
 		// An expression in the body needs a value that only the build knows.
-		s.printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n",
+		s.Printf("pull %s with the Docker CLI's login, because that of the project file is not known here: %v\n",
 			artifact.Description, err)
 		return
 	}
 	artifact.Image.Login = login
-	s.hide(login)
+	s.Log.Hide(login)
 }
 
 // findLogin returns the login in the body of a stage's plugin, if there is one.

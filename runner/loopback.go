@@ -23,7 +23,7 @@ func (s *deployStage) keepLoopback(ctx context.Context) error {
 		hasVisitors := released.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && !released.GetService().GetWorker()
 		if hasVisitors && !released.GetService().GetOwnAddress() {
 			s.app.Service.OwnAddress = false
-			s.printf("Warning: visitors still reach %s from 127.0.0.1, so they have the rights that it gives to "+
+			s.Printf("Warning: visitors still reach %s from 127.0.0.1, so they have the rights that it gives to "+
 				`localhost. Add "x-waypoint: { loopback: false }" to the service to end that, or true to keep it.`+"\n",
 				s.app.Name)
 		}

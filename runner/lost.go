@@ -18,9 +18,9 @@ const platformTimeout = 2 * time.Minute
 // undoLost undoes the half-done work of a job whose runner was lost. It destroys the deployment that the job has begun,
 // and starts the serving deployment again.
 func (s restoreStage) undoLost(ctx context.Context) error {
-	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
-		lost := s.spec.GetLost()
-		s.printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
+	return s.Stage("restore", s.Spec.GetApp(), func() (string, error) {
+		lost := s.Spec.GetLost()
+		s.Printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
 		pause := backoff.New(time.Second, 10*time.Second)
 		begun := time.Now()
 		for {
@@ -29,7 +29,7 @@ func (s restoreStage) undoLost(ctx context.Context) error {
 			if !mayRetry || pause.Wait(ctx) != nil {
 				return message, err
 			}
-			s.printf("%v; trying again\n", err)
+			s.Printf("%v; trying again\n", err)
 		}
 	})
 }
@@ -53,10 +53,10 @@ func (s restoreStage) undoOnce(ctx context.Context) (string, error) {
 	destroy := func(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
 		return "destroyed", s.deployment(d).destroy(ctx)
 	}
-	for _, id := range s.spec.GetLost().GetDeploymentIds() {
+	for _, id := range s.Spec.GetLost().GetDeploymentIds() {
 		failures = append(failures, apply(id, destroy))
 	}
-	for _, id := range s.spec.GetDeploymentIds() {
+	for _, id := range s.Spec.GetDeploymentIds() {
 		failures = append(failures, apply(id, s.runServing))
 	}
 	return strings.Join(done, ", "), errors.Join(failures...)
@@ -74,7 +74,7 @@ func (s restoreStage) runServing(ctx context.Context, d *deploymentpb.Deployment
 	if err := s.deployment(d).undoStop(ctx); err != nil {
 		return "", err
 	}
-	releasedByLostJob := h.serving().GetFence().GetJobId() == s.spec.GetLost().GetJobId()
+	releasedByLostJob := h.serving().GetFence().GetJobId() == s.Spec.GetLost().GetJobId()
 	if releasedByLostJob {
 		// The job may have been lost before it could stop the previous deployment.
 		s.deployment(d).suspendPrevious(ctx, h[1:])

@@ -15,9 +15,9 @@ import (
 type machineStage struct{ *operation }
 
 func (s machineStage) run(ctx context.Context) error {
-	work := s.spec.GetMachine()
+	work := s.Spec.GetMachine()
 	name := strings.ToLower(strings.TrimPrefix(work.GetAction().String(), "ACTION_"))
-	return s.stage(name, "", func() (string, error) { return drain.Run(ctx, work, s, s.attempt) })
+	return s.Stage(name, "", func() (string, error) { return drain.Run(ctx, work, s, s.Log) })
 }
 
 // Deployment implements machines.Cluster.

@@ -3,11 +3,6 @@ package runner
 import (
 	"context"
 	"fmt"
-	"io"
-	"maps"
-	"slices"
-	"strings"
-	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
@@ -16,27 +11,19 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
 	"waypoint/api/projectpb"
-	"waypoint/internal/token"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
-const (
-	callTimeout   = 2 * time.Minute  // the limit for one call, long enough to survive an election
-	recordTimeout = 30 * time.Second // the limit for recording a result, which happens even if the job was canceled
-	maxText       = 4 << 10          // how many bytes of an error or of a stage's message are recorded
-	noopPlugin    = "noop"
-)
+const noopPlugin = "noop"
 
 // operation is what the stages of an attempt share: the job, its output and the cluster's
 // services. Each stage is a type that embeds it.
 type operation struct {
+	*job.Job
 	attempt *attempt
 	config  Config
-	spec    *jobpb.Spec
-	fence   *deploymentpb.Fence
-	secrets map[string]string // the secrets that plugins get, by the names of their variables
-	labeled io.Writer         // the output of one app, if the job works on several at a time; otherwise nil
-	member  *member           // the app that these stages deploy, if the job deploys apps; otherwise nil
+	member  *member // the app that these stages deploy, if the job deploys apps; otherwise nil
 
 	projects    projectpb.ProjectServiceClient
 	configs     configpb.ConfigClient
@@ -49,10 +36,18 @@ type operation struct {
 func newOperation(a *attempt) *operation {
 	conn := a.runner.config.Client.Conn()
 	o := &operation{
+		Job: &job.Job{
+			Conn:         conn,
+			Spec:         a.job.GetSpec(),
+			Fence:        a.key.fence(),
+			AssignedAt:   a.job.GetAssignedAt().AsTime(),
+			Registration: a.assign.GetRegistration(),
+			Host:         a.runner.config.Host,
+			RunnerID:     a.runner.id,
+			Log:          a.log,
+		},
 		attempt:     a,
 		config:      a.runner.config,
-		spec:        a.job.GetSpec(),
-		fence:       a.key.fence(),
 		projects:    projectpb.NewProjectServiceClient(conn),
 		configs:     configpb.NewConfigClient(conn),
 		deployments: deploymentpb.NewDeploymentServiceClient(conn),
@@ -61,8 +56,8 @@ func newOperation(a *attempt) *operation {
 		copiesAPI:   copiespb.NewCopiesServiceClient(conn),
 	}
 	credentials := a.assign.GetGit().GetCredentials()
-	o.hide(a.assign.GetToken(), credentials.GetPassword(), credentials.GetSshKey())
-	o.setSecrets(a.stored)
+	o.Log.Hide(a.assign.GetToken(), credentials.GetPassword(), credentials.GetSshKey())
+	o.SetSecrets(a.stored)
 	return o
 }
 
@@ -73,7 +68,7 @@ func (o *operation) run(ctx context.Context) error {
 	}
 	awaitWoken(ctx, o)
 	ctx = confineContext(ctx, o.attempt)
-	switch o.spec.GetOperation() {
+	switch o.Spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP:
 		return nil
 	case jobpb.Operation_OPERATION_INIT:
@@ -115,87 +110,13 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_VOLUME_PLACE:
 		return placeStage{o}.run(ctx)
 	}
-	if o.spec.AboutDatabase() {
+	if o.Spec.AboutDatabase() {
 		return databaseStage{o}.run(ctx)
 	}
-	if o.spec.AboutVolume() {
+	if o.Spec.AboutVolume() {
 		return volumeStage{o}.run(ctx)
 	}
 	return (&pipeline{operation: o}).run(ctx)
-}
-
-// stage runs a stage and reports its progress. Fn does the work, and returns a message for users.
-func (o *operation) stage(name, app string, fn func() (string, error)) error {
-	o.updateStage(name, app, jobpb.StageState_STAGE_STATE_RUNNING, "")
-	title := strings.TrimSpace(name + " " + app)
-	o.heading(title)
-	message, err := fn()
-	if err != nil {
-		o.updateStage(name, app, jobpb.StageState_STAGE_STATE_FAILED, err.Error())
-		o.printf("%s failed: %v\n", title, err)
-		return fmt.Errorf("%s: %w", title, err)
-	}
-	o.updateStage(name, app, jobpb.StageState_STAGE_STATE_SUCCEEDED, message)
-	o.printf("%s\n", message)
-	return nil
-}
-
-// updateStage reports the state of a stage, with a message that has no secrets.
-func (o *operation) updateStage(name, app string, state jobpb.StageState, message string) {
-	message = recordText(o.attempt.output.Text(message))
-	o.attempt.updateStage(&jobpb.Stage{Name: name, App: app, State: state, Message: message})
-}
-
-// output returns where stages print.
-func (o *operation) output() io.Writer {
-	if o.labeled != nil {
-		return o.labeled
-	}
-	return o.attempt
-}
-
-func (o *operation) printf(format string, args ...any) { fmt.Fprintf(o.output(), format, args...) }
-
-// heading prints a line that the command line shows as a heading.
-func (o *operation) heading(text string) { fmt.Fprintf(o.attempt, "==> %s\n", text) }
-
-// setSecrets sets the secrets that plugins get and the output hides.
-func (o *operation) setSecrets(secrets map[string]string) {
-	o.secrets = secrets
-	o.hide(slices.Collect(maps.Values(secrets))...)
-}
-
-// hide keeps more secrets out of the output, the stages and the errors of the job.
-func (o *operation) hide(secrets ...string) {
-	a := o.attempt
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.hidden = append(a.hidden, secrets...)
-	a.output.Hide(a.hidden)
-}
-
-// appOf describes an app to plugins, without its directory.
-func (o *operation) appOf(ref *apppb.Ref) plugin.App {
-	return plugin.App{
-		Project:    ref.GetProject(),
-		Name:       ref.GetApp(),
-		Workspace:  ref.GetWorkspace(),
-		Secrets:    o.secrets,
-		Generation: o.attempt.registration.GetPredecessor().NextGeneration(),
-
-		WorkspaceGeneration: o.attempt.registration.GetWorkspaceGeneration(),
-		KeptImages:          o.attempt.registration.GetKeptImages(),
-
-		Forbidden: o.attempt.registration.GetForbidden(),
-		Offline:   o.attempt.registration.GetOffline(),
-
-		InternalNetworks: o.attempt.registration.GetFork().GetInternalNetworks(),
-	}
-}
-
-// appRef selects an app in the job's project and workspace, or all apps there if the name is empty.
-func (o *operation) appRef(app string) *apppb.Ref {
-	return &apppb.Ref{Project: o.spec.GetProject(), App: app, Workspace: o.spec.GetWorkspace()}
 }
 
 // getDeployment returns a deployment by its ID.
@@ -211,24 +132,4 @@ func (o *operation) listDeployments(ctx context.Context, ref *apppb.Ref) ([]*dep
 		return nil, fmt.Errorf("list deployments: %w", err)
 	}
 	return answer.GetDeployments(), nil
-}
-
-// recordContext returns a context for recording a result, which must happen even if the job
-// was canceled.
-func recordContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
-}
-
-// errorText returns the text of an error for a record, without secrets. It returns "" for nil.
-func (o *operation) errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return recordText(o.attempt.output.Text(err.Error()))
-}
-
-// recordText prepares a text for a record that viewers read. It masks tokens, truncates the text to maxText, and makes
-// it valid UTF-8.
-func recordText(s string) string {
-	return strings.ToValidUTF8(token.Mask(s[:min(len(s), maxText)]), "?")
 }

@@ -27,9 +27,9 @@ type orphans struct {
 // findOrphans compares the project file with what was deployed when the job began. If this job removes orphans, no
 // other job can have changed the workspace since.
 func (p *pipeline) findOrphans() (*orphans, error) {
-	deployed := p.attempt.registration.GetDeployed()
-	if p.spec.GetRemoveOrphans() {
-		if p.spec.GetApp() != "" {
+	deployed := p.Registration.GetDeployed()
+	if p.Spec.GetRemoveOrphans() {
+		if p.Spec.GetApp() != "" {
 			return nil, errs.New(errs.Invalid,
 				"a job for one app cannot remove others: leave out -app or -remove-orphans")
 		}
@@ -61,7 +61,7 @@ func (o *orphans) remove(ctx context.Context) error {
 	if len(o.apps) > 0 {
 		beforeChange(ctx, o.pipeline)
 	}
-	return o.stage(OrphansStage, "", func() (string, error) {
+	return o.Stage(OrphansStage, "", func() (string, error) {
 		if len(o.apps) == 0 {
 			return "there are none", nil
 		}
@@ -75,7 +75,7 @@ func (o *orphans) remove(ctx context.Context) error {
 			o.apps = o.apps[1:]
 			results = append(results, app.GetName()+": "+result)
 			for _, domain := range app.GetDomains() {
-				o.printf("Warning: %s still leads to app %s: "+
+				o.Printf("Warning: %s still leads to app %s: "+
 					"move it with \"waypoint hostname delete\" and \"waypoint hostname add\"\n", domain, app.GetName())
 			}
 		}
@@ -86,7 +86,7 @@ func (o *orphans) remove(ctx context.Context) error {
 // warn tells the user about the orphans that still run.
 func (o *orphans) warn() {
 	command := "up"
-	if o.spec.GetOperation() == jobpb.Operation_OPERATION_DEPLOY {
+	if o.Spec.GetOperation() == jobpb.Operation_OPERATION_DEPLOY {
 		command = "deploy"
 	}
 	workspaceFlag := ""
@@ -94,11 +94,11 @@ func (o *orphans) warn() {
 		workspaceFlag = " -workspace=" + o.project.Workspace
 	}
 	for _, app := range o.apps {
-		o.printf("Warning: the project file no longer deploys app %s, but it still runs%s. "+
+		o.Printf("Warning: the project file no longer deploys app %s, but it still runs%s. "+
 			"To end it: waypoint %s -remove-orphans%s\n", app.GetName(), describeOrphan(app), command, workspaceFlag)
 	}
 	for _, name := range o.databases {
-		o.printf("Warning: database %s is not in the project file, but it still runs. "+
+		o.Printf("Warning: database %s is not in the project file, but it still runs. "+
 			"Checkpoints from the time when apps used it need it. "+
 			"To delete it with its data: waypoint database destroy %[1]s%s\n", name, workspaceFlag)
 	}

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 	"waypoint/test/must"
 )
@@ -20,10 +21,10 @@ func pipelineFor(t *testing.T, name, text string, deployed *runnerpb.Deployed) *
 	project, err := projectfile.LoadProject(projectfile.In(dir, projectfile.Options{}), projectfile.Options{})
 	must.NoError(t, err)
 	t.Cleanup(func() { project.Close() })
-	return &pipeline{project: project, operation: &operation{
-		spec:    &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, RemoveOrphans: true},
-		attempt: &attempt{registration: &runnerpb.Registration{Deployed: deployed}},
-	}}
+	return &pipeline{project: project, operation: &operation{Job: &job.Job{
+		Spec:         &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, RemoveOrphans: true},
+		Registration: &runnerpb.Registration{Deployed: deployed},
+	}}}
 }
 
 func TestOrphansAreWhatTheFileNoLongerDeploys(t *testing.T) {

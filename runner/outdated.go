@@ -28,14 +28,14 @@ type imageCheck struct {
 func newImageCheck(o *operation) *imageCheck {
 	return &imageCheck{
 		operation: o,
-		api:       outdatedpb.NewOutdatedServiceClient(o.config.Client.Conn()),
+		api:       outdatedpb.NewOutdatedServiceClient(o.Conn),
 		lookup:    &registry.Lookup{Engine: engine.Images{}},
 	}
 }
 
 // run does not fail if a registry does: the findings say that.
 func (c *imageCheck) run(ctx context.Context) error {
-	return c.stage("ask registries", "", func() (_ string, err error) {
+	return c.Stage("ask registries", "", func() (_ string, err error) {
 		if err := c.load(ctx); err != nil {
 			return "", err
 		}
@@ -51,7 +51,7 @@ func (c *imageCheck) run(ctx context.Context) error {
 				findings = append(findings, c.find(ctx, image))
 			}
 		}
-		if _, err := c.api.Report(ctx, &outdatedpb.ReportRequest{Fence: c.fence, Findings: findings}); err != nil {
+		if _, err := c.api.Report(ctx, &outdatedpb.ReportRequest{Fence: c.Fence, Findings: findings}); err != nil {
 			return "", fmt.Errorf("record the answers: %w", err)
 		}
 		return amount.Count(len(findings), "image"), c.load(ctx)
@@ -59,12 +59,12 @@ func (c *imageCheck) run(ctx context.Context) error {
 }
 
 func (c *imageCheck) load(ctx context.Context) error {
-	answer, err := c.api.List(ctx, &outdatedpb.ListRequest{Project: c.spec.GetProject(), Workspace: c.spec.GetWorkspace()})
+	answer, err := c.api.List(ctx, &outdatedpb.ListRequest{Project: c.Spec.GetProject(), Workspace: c.Spec.GetWorkspace()})
 	if err != nil {
 		return fmt.Errorf("list the images: %w", err)
 	}
 	if len(answer.GetWorkspaces()) == 0 {
-		return errs.New(errs.NotFound, `nothing serves in workspace %s: run "waypoint up" first`, c.spec.GetWorkspace())
+		return errs.New(errs.NotFound, `nothing serves in workspace %s: run "waypoint up" first`, c.Spec.GetWorkspace())
 	}
 	c.workspace = answer.GetWorkspaces()[0]
 	return nil
@@ -82,14 +82,14 @@ func (c *imageCheck) find(ctx context.Context, image *outdatedpb.Image) *outdate
 	found := &outdatedpb.Finding{Name: image.GetName(), Tag: image.GetTag(), Digest: image.GetDigest()}
 	newest, err := c.lookup.Digest(ctx, query)
 	if err != nil {
-		found.Error = shorten.Line(c.errorText(err), maxFindingError)
+		found.Error = shorten.Line(c.Log.ErrorText(err), maxFindingError)
 		return found
 	}
 	found.NewestDigest = newest
-	if c.spec.UpdatesImages() && image.GetDigest() != "" && image.GetDigest() != newest {
+	if c.Spec.UpdatesImages() && image.GetDigest() != "" && image.GetDigest() != newest {
 		found.SameBuild = c.lookup.SameBuild(ctx, query, image.GetDigest(), newest)
 	}
 	found.NewerVersions, err = c.lookup.NewerVersions(ctx, query)
-	found.VersionsError = shorten.Line(c.errorText(err), maxFindingError)
+	found.VersionsError = shorten.Line(c.Log.ErrorText(err), maxFindingError)
 	return found
 }

@@ -36,7 +36,7 @@ func updateImages(ctx context.Context, o *operation) error {
 		return err
 	}
 	if len(u.moves)+len(u.databases) == 0 {
-		o.printf("There is nothing to update.\n")
+		o.Printf("There is nothing to update.\n")
 		return nil
 	}
 	if err := u.updateApps(ctx); err != nil {
@@ -65,7 +65,7 @@ func (u *imageUpdate) choose(ctx context.Context) error {
 		case image.GetState() == outdatedpb.State_STATE_UNKNOWN && !image.GetDatabase():
 			return errs.New(errs.Conflict, "nothing was changed, because the newest build of %s is unknown: %s", image.GetName(), why)
 		case why != "":
-			u.printf("%s stays as it is. %s\n", image.GetName(), why)
+			u.Printf("%s stays as it is. %s\n", image.GetName(), why)
 		case image.GetDatabase():
 			u.databases = append(u.databases, found)
 		default:
@@ -81,7 +81,7 @@ func (u *imageUpdate) whyStay(ctx context.Context, image *outdatedpb.Image) stri
 	switch {
 	case image.GetState() != outdatedpb.State_STATE_OUTDATED:
 		return cmp.Or(image.GetFinding().GetError(), image.GetNote())
-	case image.GetDatabase() && (isWeekly || u.spec.GetRehearsal()):
+	case image.GetDatabase() && (isWeekly || u.Spec.GetRehearsal()):
 		return `Only a plain "waypoint update" gives a database its newest build.`
 	case isWeekly:
 		return u.whyWait(ctx, image)
@@ -120,13 +120,13 @@ func (u *imageUpdate) updateDatabases(ctx context.Context) error {
 	for _, r := range u.recipes {
 		if r.GetConfined() {
 			ctx = recipeContext(ctx, u.operation, r)
-			job.Forbidden = allowance.Forbidden(u.attempt.registration.GetAllowances())
+			job.Forbidden = allowance.Forbidden(u.Registration.GetAllowances())
 		}
 	}
 	var failures []error
 	for _, move := range u.databases {
 		refresh := func() (string, error) { return databases.Refresh(ctx, job, move.GetName(), move.GetNewestDigest()) }
-		failures = append(failures, u.stage("database", move.GetName(), refresh))
+		failures = append(failures, u.Stage("database", move.GetName(), refresh))
 	}
 	return errors.Join(failures...)
 }
@@ -140,7 +140,7 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 			return err
 		}
 	}
-	if !u.spec.GetRehearsal() {
+	if !u.Spec.GetRehearsal() {
 		if err := checkRevertible(ctx, u.operation); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 	if err := u.pull(ctx); err != nil {
 		return err
 	}
-	present := &checkpointpb.Checkpoint{Workspace: u.spec.GetWorkspace()}
+	present := &checkpointpb.Checkpoint{Workspace: u.Spec.GetWorkspace()}
 	for _, image := range u.workspace.GetImages() {
 		if image.GetDatabase() {
 			present.Databases = append(present.Databases, &checkpointpb.Database{Name: image.GetName()})
@@ -174,7 +174,7 @@ func checkHasTasks(recipes map[string]recipe.Opened, app string) error {
 // pull gets the new builds while the apps still serve.
 func (u *imageUpdate) pull(ctx context.Context) error {
 	for _, move := range u.moves {
-		err := u.stage("pull", move.GetName(), func() (string, error) {
+		err := u.Stage("pull", move.GetName(), func() (string, error) {
 			build := fmt.Sprintf("%s (%.19s)", move.GetTag(), move.GetNewestDigest())
 			return build, pullBuild(ctx, u.operation, u.recipes[move.GetName()], move.GetNewestDigest())
 		})
@@ -190,7 +190,7 @@ func (u *imageUpdate) pull(ctx context.Context) error {
 }
 
 func (u *imageUpdate) noteTried(ctx context.Context, moves ...*outdatedpb.Finding) error {
-	if _, err := u.api.Report(ctx, &outdatedpb.ReportRequest{Fence: u.fence, Findings: moves, Trying: true}); err != nil {
+	if _, err := u.api.Report(ctx, &outdatedpb.ReportRequest{Fence: u.Fence, Findings: moves, Trying: true}); err != nil {
 		return fmt.Errorf("record the builds that are tried: %w", err)
 	}
 	return nil
@@ -199,7 +199,7 @@ func (u *imageUpdate) noteTried(ctx context.Context, moves ...*outdatedpb.Findin
 // deploy brings the images to the machines, and then changes all apps or none.
 func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 	apps := u.changedApps(p.project)
-	if u.spec.GetRehearsal() {
+	if u.Spec.GetRehearsal() {
 		return rehearseApps(ctx, p, apps)
 	}
 	p.built = map[string]*deploymentpb.Artifact{}

@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
 	"waypoint/runner/confine"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/sandbox"
 	"waypoint/runner/projectfile"
@@ -43,10 +44,10 @@ type pipeline struct {
 
 // run gets and evaluates the project file, and runs the job's operation with it.
 func (p *pipeline) run(ctx context.Context) error {
-	if err := p.attempt.checkForkComplete(); err != nil {
+	if err := checkForkComplete(p.operation); err != nil {
 		return err
 	}
-	if loaded := p.config.Project; loaded.validFor(p.attempt) {
+	if loaded := p.config.Project; loaded.validFor(p.operation) {
 		p.folder = loaded.folder
 		p.project = loaded.project
 		return p.runProject(ctx)
@@ -61,8 +62,8 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.folder.unchanged {
 		return nil
 	}
-	confine.WarnOfWithheld(p.output(), p.spec.GetProject(), p.attempt.registration)
-	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
+	confine.WarnOfWithheld(p.Output(), p.Spec.GetProject(), p.Registration)
+	p.project, err = p.folder.load(p.Spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
 	if err != nil {
 		return err
 	}
@@ -81,9 +82,9 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	if p.folder.temp != nil {
 		CopyBoundFiles(p.project, p.config.Plugins, p.keepsDirectories())
 	}
-	p.setSecrets(p.project.Secrets)
+	p.SetSecrets(p.project.Secrets)
 	for _, warning := range p.project.Warnings {
-		p.printf("Warning: %s\n", hclfile.Mistakes{warning})
+		p.Printf("Warning: %s\n", hclfile.Mistakes{warning})
 	}
 	apps, err := p.apps()
 	if err != nil {
@@ -93,7 +94,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	if err := errors.Join(mistakes...); err != nil {
 		return err
 	}
-	op := p.spec.GetOperation()
+	op := p.Spec.GetOperation()
 	options := CheckOptions{Operation: op, Temporary: p.folder.temp != nil, KeepsDirectories: p.keepsDirectories()}
 	if err := errors.Join(CheckValues(p.project, apps, p.config.Plugins, options)...); err != nil {
 		return err
@@ -107,7 +108,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	}
 	defer removeSandbox()
 	warnOfUnguarded(ctx, p.operation)
-	if p.spec.Deploys() {
+	if p.Spec.Deploys() {
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}
@@ -120,9 +121,9 @@ func (p *pipeline) runProject(ctx context.Context) error {
 // user asks for that, removes the apps that the project file no longer has.
 func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) error {
 	adaptToDisposable(p)
-	if !p.attempt.isDisposable() {
+	if !p.IsDisposable() {
 		for _, warning := range bufferedWrites(p.project, apps, p.config.Plugins) {
-			p.printf("Warning: %s\n", warning)
+			p.Printf("Warning: %s\n", warning)
 		}
 	}
 	if err := checkAtomicUp(ctx, p); err != nil {
@@ -140,7 +141,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	if slices.ContainsFunc(apps, func(app *projectfile.App) bool { return len(app.Ports) > 0 }) {
-		defer p.warnOfPorts(ctx, p.appRef(p.spec.GetApp()))
+		defer p.warnOfPorts(ctx, p.AppRef(p.Spec.GetApp()))
 	}
 	if err := chooseImages(ctx, p, apps); err != nil {
 		return err
@@ -158,8 +159,8 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	// A renamed app serves under its old name until its successor can start, and keeps serving if a build fails.
-	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps) || isAtomic(p)
-	if buildsFirst && p.spec.GetOperation() == jobpb.Operation_OPERATION_UP {
+	buildsFirst := p.Spec.GetRemoveOrphans() || p.isParallel(apps) || isAtomic(p)
+	if buildsFirst && p.Spec.GetOperation() == jobpb.Operation_OPERATION_UP {
 		if err := p.buildAll(ctx, apps); err != nil {
 			return err
 		}
@@ -167,12 +168,12 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if isAtomic(p) {
 		return upAtomically(ctx, p, apps, orphans)
 	}
-	if p.spec.GetRemoveOrphans() {
+	if p.Spec.GetRemoveOrphans() {
 		if err := orphans.remove(ctx); err != nil {
 			return err
 		}
 	}
-	if p.spec.GetRehearsal() {
+	if p.Spec.GetRehearsal() {
 		return rehearseApps(ctx, p, apps)
 	}
 	return p.startApps(ctx, apps)
@@ -206,15 +207,15 @@ func (p *pipeline) startApps(ctx context.Context, apps []*projectfile.App) error
 // warnOfTasks names the tasks that the app depends on, if the job does not run them.
 func (p appPipeline) warnOfTasks() {
 	for _, d := range p.app.Dependencies {
-		if p.spec.GetApp() != "" && d.Condition == projectfile.Completed {
-			p.printf("Warning: %s depends on the task %s, which -app=%[1]s does not run.\n", p.app.Name, d.App)
+		if p.Spec.GetApp() != "" && d.Condition == projectfile.Completed {
+			p.Printf("Warning: %s depends on the task %s, which -app=%[1]s does not run.\n", p.app.Name, d.App)
 		}
 	}
 }
 
 // runApps runs the operations "build" and "release".
 func (p *pipeline) runApps(ctx context.Context, apps []*projectfile.App) error {
-	if p.spec.GetOperation() == jobpb.Operation_OPERATION_BUILD && p.isParallel(apps) {
+	if p.Spec.GetOperation() == jobpb.Operation_OPERATION_BUILD && p.isParallel(apps) {
 		hasNoBuild := func(app *projectfile.App) bool { return app.Build == nil }
 		return p.buildAll(ctx, slices.DeleteFunc(slices.Clone(apps), hasNoBuild))
 	}
@@ -228,11 +229,11 @@ func (p *pipeline) runApps(ctx context.Context, apps []*projectfile.App) error {
 
 // apps returns the apps of the job from the project file.
 func (p *pipeline) apps() ([]*projectfile.App, error) {
-	if p.project.Name != p.spec.GetProject() {
+	if p.project.Name != p.Spec.GetProject() {
 		return nil, errs.New(errs.Invalid, "%s belongs to project %q, but the job is for %q",
-			p.project.Path, p.project.Name, p.spec.GetProject())
+			p.project.Path, p.project.Name, p.Spec.GetProject())
 	}
-	name := p.spec.GetApp()
+	name := p.Spec.GetApp()
 	if name == "" {
 		return p.project.Apps, nil
 	}
@@ -246,12 +247,12 @@ func (p *pipeline) apps() ([]*projectfile.App, error) {
 // register tells the cluster about the project's apps if the file has an app that the cluster does not know, as after a
 // new commit. It also notes the volumes of the workspace.
 func (p *pipeline) register(ctx context.Context) error {
-	registration := p.attempt.registration
+	registration := p.Registration
 	records := registration.GetVolumes()
 	recordsVolumes := registration.GetRecordsVolumes()
 	isNew := func(app string) bool { return !slices.Contains(registration.GetApps(), app) }
 	if slices.ContainsFunc(p.project.Names(), isNew) {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 		defer cancel()
 		req := &projectpb.ApplyProjectRequest{Name: p.project.Name, Apps: p.project.Names()}
 		answer, err := p.projects.ApplyProject(ctx, req)
@@ -262,7 +263,7 @@ func (p *pipeline) register(ctx context.Context) error {
 		recordsVolumes = answer.GetRecordsVolumes()
 	}
 	predecessor := registration.GetPredecessor()
-	copies := p.copies(p.appRef(""))
+	copies := p.copies(p.AppRef(""))
 	copies.Blocks = p.project.Volumes
 	if slices.ContainsFunc(p.project.Names(), p.replay.isConfined) {
 		copies.Confined = slices.Contains(allowance.Forbidden(registration.GetAllowances()), allowance.Directories)
@@ -271,7 +272,7 @@ func (p *pipeline) register(ctx context.Context) error {
 		Copies:        copies,
 		ProjectDir:    p.project.Dir,
 		Recorded:      recordsVolumes,
-		Here:          p.spec.GetVolumesHere(),
+		Here:          p.Spec.GetVolumesHere(),
 		Volumes:       p.inWorkspace(records),
 		Foreign:       registration.GetForeignVolumes(),
 		Since:         predecessor.GetInheritance().GetVolumesSince(),
@@ -303,7 +304,7 @@ func (p appPipeline) run(ctx context.Context) error {
 	if p.replay != nil {
 		return deployRecipe(ctx, p)
 	}
-	switch p.spec.GetOperation() {
+	switch p.Spec.GetOperation() {
 	case jobpb.Operation_OPERATION_BUILD:
 		if p.app.Build == nil {
 			return p.skip("build", "not in the project file")
@@ -330,7 +331,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		return afterCommit(ctx, p.operation, backupStage{p}.run)
 	}
 	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it",
-		p.spec.GetOperation())
+		p.Spec.GetOperation())
 }
 
 // up builds, deploys and releases the app.
@@ -376,25 +377,25 @@ func (p appPipeline) deployAndRelease(
 
 // skip reports a skipped stage.
 func (p appPipeline) skip(name, why string) error {
-	p.updateStage(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
-	p.heading(fmt.Sprintf("%s %s: skipped, %s", name, p.app.Name, why))
+	p.UpdateStage(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
+	p.Log.Heading(fmt.Sprintf("%s %s: skipped, %s", name, p.app.Name, why))
 	return nil
 }
 
 // hooks runs the hooks before or after a stage.
 func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when projectfile.When) error {
 	for _, hook := range stage.HooksAt(when) {
-		if p.spec.GetRehearsal() {
-			p.printf("hook %s: skipped in a rehearsal, because the runner is not offline\n", when)
+		if p.Spec.GetRehearsal() {
+			p.Printf("hook %s: skipped in a rehearsal, because the runner is not offline\n", when)
 			continue
 		}
-		p.printf("hook %s: %q\n", when, hook.Command)
-		command := subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.output()}
+		p.Printf("hook %s: %q\n", when, hook.Command)
+		command := subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.Output()}
 		err := sandbox.Run(ctx, p.pluginApp(), command)
 		switch {
 		case err == nil:
 		case hook.Continue && ctx.Err() == nil && !errors.Is(err, sandbox.ErrStillRunning):
-			p.printf("hook failed, continuing: %v\n", err)
+			p.Printf("hook failed, continuing: %v\n", err)
 		default:
 			return fmt.Errorf("hook %s: %w", when, err)
 		}
@@ -408,13 +409,13 @@ func (p appPipeline) ref() *apppb.Ref {
 
 // pluginApp describes the app to plugins.
 func (p appPipeline) pluginApp() plugin.App {
-	app := p.appOf(p.ref())
+	app := p.AppOf(p.ref())
 	app.Dir = p.app.Dir
 	app.Preview = p.previews[p.app.Name]
-	app.PreviewLimits = previewLimits(p.attempt.registration)
+	app.PreviewLimits = previewLimits(p.Registration)
 	app.Sandbox = p.sandbox
 	if p.replay.isConfined(app.Name) {
-		app.Forbidden = allowance.Forbidden(p.attempt.registration.GetAllowances())
+		app.Forbidden = allowance.Forbidden(p.Registration.GetAllowances())
 	}
 	if app.Forbids(allowance.RunnerUser) {
 		app.CheckPath = p.project.CheckPath

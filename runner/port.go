@@ -26,7 +26,7 @@ func (s *deployStage) describeServing(ctx context.Context) plugin.Serving {
 		return plugin.Serving{}
 	}
 	found := plugin.Serving{ID: d.GetId(), Sequence: d.GetSequence(), Shared: d.GetStorage().GetShared()}
-	if d.GetHost() != s.config.Host {
+	if d.GetHost() != s.Host {
 		found.OtherHost = d.GetHost()
 	}
 	if d.GetService().GetWorker() || len(d.GetService().GetHealth().GetCommand()) > 0 {
@@ -80,7 +80,7 @@ func portInUse(output string, ports []int) int {
 func (s *deployStage) redeploy(
 	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment, port int,
 ) ([]instance, error) {
-	s.printf("the app ignores PORT, and port %d is in use: starting again with that port; "+
+	s.Printf("the app ignores PORT, and port %d is in use: starting again with that port; "+
 		"to skip the first attempt, write url { port = %d }\n", port, port)
 	req.Port = port
 	deployed, err := s.callDeploy(ctx, platform, req)

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/previewpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -27,12 +28,12 @@ type previewStage struct {
 }
 
 func (s previewStage) api() previewpb.PreviewServiceClient {
-	return previewpb.NewPreviewServiceClient(s.config.Client.Conn())
+	return previewpb.NewPreviewServiceClient(s.Conn)
 }
 
 // begin is called before the apps are deployed.
 func (s previewStage) begin(ctx context.Context, apps []*projectfile.App) error {
-	preview := s.attempt.registration.GetPreview()
+	preview := s.Registration.GetPreview()
 	if preview == nil {
 		return s.configure(ctx)
 	}
@@ -40,31 +41,31 @@ func (s previewStage) begin(ctx context.Context, apps []*projectfile.App) error 
 		return err
 	}
 	if preview.NeedsLogin() {
-		s.printf("visitors must log in, or get a link with \"waypoint open -workspace=%s\"\n", preview.GetWorkspace())
+		s.Printf("visitors must log in, or get a link with \"waypoint open -workspace=%s\"\n", preview.GetWorkspace())
 	}
 	return s.setVariables(ctx, preview, apps)
 }
 
 // configure records the "preview" block, or that there is none, if this job's project file is the one that counts.
 func (s previewStage) configure(ctx context.Context) error {
-	known := s.attempt.registration
+	known := s.Registration
 	settings := s.project.Previews
-	if proto.Equal(settings, known.GetPreviews()) || s.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+	if proto.Equal(settings, known.GetPreviews()) || s.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		return nil
 	}
 	if !known.GetConfiguresPreviews() {
 		if settings != nil {
-			s.printf("Warning: the preview block of this job has no effect: see \"waypoint preview list -help\".\n")
+			s.Printf("Warning: the preview block of this job has no effect: see \"waypoint preview list -help\".\n")
 		}
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 	defer cancel()
 	request := &previewpb.ConfigureRequest{Project: s.project.Name, Settings: settings}
 	if _, err := s.api().Configure(ctx, request); err != nil {
 		return fmt.Errorf("record the preview block: %w", err)
 	}
-	s.printf("%s\n", settings.Describe())
+	s.Printf("%s\n", settings.Describe())
 	return nil
 }
 
@@ -96,7 +97,7 @@ func (s previewStage) setVariables(ctx context.Context, preview *previewpb.Previ
 	}
 	urls, err := valueProvider{ctx, s.operation}.URLs(s.project.Names(), served)
 	if errs.Is(err, errs.Conflict) || errs.Is(err, errs.NotFound) {
-		s.printf("Warning: %s is not set: %v\n", envPreviewURL, err)
+		s.Printf("Warning: %s is not set: %v\n", envPreviewURL, err)
 		return nil
 	}
 	if err != nil {
@@ -111,12 +112,12 @@ func (s previewStage) setVariables(ctx context.Context, preview *previewpb.Previ
 // prepare is called after an app's release, and so after its migrations. It runs the command "prepare" if the workspace
 // is a preview that still needs it in this app.
 func (s previewStage) prepare(ctx context.Context, app string) error {
-	preview := s.attempt.registration.GetPreview()
+	preview := s.Registration.GetPreview()
 	if preview.GetPrepared() || preview.GetSettings().GetPrepareApp() != app {
 		return nil
 	}
-	return s.stage("prepare", app, func() (string, error) {
-		h, err := s.history(ctx, s.appRef(app))
+	return s.Stage("prepare", app, func() (string, error) {
+		h, err := s.history(ctx, s.AppRef(app))
 		if err != nil {
 			return "", err
 		}
@@ -127,7 +128,7 @@ func (s previewStage) prepare(ctx context.Context, app string) error {
 		if err := s.deployment(d).runCommand(ctx, preview.GetSettings().GetPrepare()); err != nil {
 			return "", err
 		}
-		ctx, cancel := recordContext(ctx)
+		ctx, cancel := job.RecordContext(ctx)
 		defer cancel()
 		if _, err := s.api().MarkPrepared(ctx, &previewpb.MarkPreparedRequest{}); err != nil {
 			return "", fmt.Errorf("record that the command has run: %w", err)

@@ -41,16 +41,16 @@ func (p *Project) Close() error { return p.project.Close() }
 // cluster has values for variables, or if the file has deferred variables or an implied URL, because only attempts can
 // ask for these. Nor would it in a fork or a preview, for legacy Compose services, or if the job is confined or lacks
 // values. The receiver may be nil.
-func (p *Project) validFor(a *attempt) bool {
-	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL || a.isDisposable() {
+func (p *Project) validFor(o *operation) bool {
+	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL || o.IsDisposable() {
 		return false
 	}
-	known := a.registration
+	known := o.Registration
 	if p.project.Translation != nil && legacyOf(known).Any() {
 		return false
 	}
 	if len(known.GetForbidden())+len(known.GetWithheldVariables())+len(known.GetWithheldConfig()) > 0 {
 		return false
 	}
-	return len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge
+	return len(o.attempt.stored) == 0 && time.Since(p.loaded) < maxProjectAge
 }

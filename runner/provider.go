@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/secrets"
 )
@@ -21,17 +22,17 @@ func (p valueProvider) Run(args []string, dir string) (string, error) {
 
 // Generate implements projectfile.Provider.
 func (p valueProvider) Generate(variables []projectfile.Generated) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, job.CallTimeout)
 	defer cancel()
 	job := &secrets.Job{
 		API:       p.op.projects,
-		Project:   p.op.spec.GetProject(),
-		Workspace: p.op.spec.GetWorkspace(),
-		Deploys:   p.op.spec.Deploys(),
-		Output:    p.op.attempt,
+		Project:   p.op.Spec.GetProject(),
+		Workspace: p.op.Spec.GetWorkspace(),
+		Deploys:   p.op.Spec.Deploys(),
+		Output:    p.op.Log,
 	}
 	return job.Generate(ctx, variables)
 }
 
 // Hide implements projectfile.Provider.
-func (p valueProvider) Hide(secrets ...string) { p.op.hide(secrets...) }
+func (p valueProvider) Hide(secrets ...string) { p.op.Log.Hide(secrets...) }

@@ -12,14 +12,14 @@ import (
 // prune destroys the deployments beyond the job's retention. A failure does not fail the job, because the release has
 // succeeded and the next release prunes again.
 func (s destroyStage) prune(ctx context.Context, ref *apppb.Ref) error {
-	if s.spec.GetPruneRetain() == 0 {
+	if s.Spec.GetPruneRetain() == 0 {
 		return nil
 	}
 	surplus, listErr := s.surplus(ctx, ref)
 	if listErr == nil && len(surplus) == 0 {
 		return nil
 	}
-	err := s.stage("prune", ref.GetApp(), func() (string, error) {
+	err := s.Stage("prune", ref.GetApp(), func() (string, error) {
 		if listErr != nil {
 			return "", listErr
 		}
@@ -38,7 +38,7 @@ func (s destroyStage) surplus(ctx context.Context, ref *apppb.Ref) ([]*deploymen
 		return nil, err
 	}
 	h, err := s.history(ctx, ref)
-	return h.surplus(list, int(s.spec.GetPruneRetain())), err
+	return h.surplus(list, int(s.Spec.GetPruneRetain())), err
 }
 
 // stillSurplus returns the deployments of a job that may still be destroyed. For a prune, it leaves out deployments
@@ -46,7 +46,7 @@ func (s destroyStage) surplus(ctx context.Context, ref *apppb.Ref) ([]*deploymen
 func (s destroyStage) stillSurplus(
 	ctx context.Context, list []*deploymentpb.Deployment,
 ) ([]*deploymentpb.Deployment, error) {
-	if s.spec.GetPruneRetain() == 0 || len(list) == 0 {
+	if s.Spec.GetPruneRetain() == 0 || len(list) == 0 {
 		return list, nil
 	}
 	surplus, err := s.surplus(ctx, list[0].GetApp())

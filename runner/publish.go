@@ -25,7 +25,7 @@ func (o *operation) askPorts(
 	if len(specs) == 0 {
 		return nil, nil
 	}
-	api := portpb.NewPortServiceClient(o.config.Client.Conn())
+	api := portpb.NewPortServiceClient(o.Conn)
 	answer, err := api.Check(ctx, &portpb.CheckRequest{App: app, Ports: specs})
 	if err != nil && !errs.Is(err, errs.Unimplemented) {
 		return nil, fmt.Errorf("check the ports of app %s: %w", app.GetApp(), err)
@@ -42,12 +42,12 @@ func (o *orphans) checkPorts(ctx context.Context, apps []*projectfile.App) error
 		if app.Deploy == nil {
 			continue
 		}
-		statuses, err := o.askPorts(ctx, o.appRef(app.Name), app.Ports)
+		statuses, err := o.askPorts(ctx, o.AppRef(app.Name), app.Ports)
 		if err != nil {
 			return err
 		}
 		if len(statuses) < len(app.Ports) {
-			o.printf("Warning: app %s: ports are not published before all servers have release 0.3\n", app.Name)
+			o.Printf("Warning: app %s: ports are not published before all servers have release 0.3\n", app.Name)
 		}
 		for _, status := range statuses {
 			label := status.GetSpec().Label()
@@ -70,8 +70,8 @@ func (o *orphans) checkPorts(ctx context.Context, apps []*projectfile.App) error
 
 // willRemove reports whether the job removes an app as an orphan before it deploys anything.
 func (o *orphans) willRemove(app *apppb.Ref) bool {
-	isApp := func(orphan *runnerpb.DeployedApp) bool { return proto.Equal(o.appRef(orphan.GetName()), app) }
-	return o.spec.GetRemoveOrphans() && !isAtomic(o.pipeline) && slices.ContainsFunc(o.apps, isApp)
+	isApp := func(orphan *runnerpb.DeployedApp) bool { return proto.Equal(o.AppRef(orphan.GetName()), app) }
+	return o.Spec.GetRemoveOrphans() && !isAtomic(o.pipeline) && slices.ContainsFunc(o.apps, isApp)
 }
 
 // planPorts returns the ports for a new deployment of the app. The platform is to publish those UDP ports that the app
@@ -137,11 +137,11 @@ func (d deployment) checkUDPPorts(ctx context.Context) error {
 // warnOfPorts names the ports of the matching apps that are not published as they should be. The warnings are only for
 // people, so there are none if the cluster does not answer.
 func (o *operation) warnOfPorts(ctx context.Context, apps *apppb.Ref) {
-	answer, _ := portpb.NewPortServiceClient(o.config.Client.Conn()).List(ctx, &portpb.ListRequest{App: apps})
+	answer, _ := portpb.NewPortServiceClient(o.Conn).List(ctx, &portpb.ListRequest{App: apps})
 	for _, port := range answer.GetPorts() {
 		// A port that has just been claimed needs a moment.
 		if port.GetProblem() != "" && port.GetState() != deploymentpb.PortState_PORT_STATE_STARTING {
-			o.printf("Warning: app %s: %s\n", port.GetApp().GetApp(), port.GetProblem())
+			o.Printf("Warning: app %s: %s\n", port.GetApp().GetApp(), port.GetProblem())
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -30,7 +31,7 @@ type readiness struct {
 	rows func(context.Context) ([]*deploymentpb.Instance, error)
 	// status asks the platform about the instances. It is nil if the platform does not report their status.
 	status   func(context.Context) ([]plugin.InstanceStatus, error)
-	watchers []watcher
+	watchers []job.Watcher
 	printf   func(format string, args ...any)
 	limit    time.Duration
 	patience patience
@@ -47,7 +48,7 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 	r := &readiness{
 		deployment: d.row,
 		rows:       func(ctx context.Context) ([]*deploymentpb.Instance, error) { return d.instances(ctx, true) },
-		printf:     d.printf,
+		printf:     d.Printf,
 		limit:      d.startLimit(),
 		patience:   newPatience(d.member),
 		shown:      map[string]string{},
@@ -63,7 +64,7 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 		r.status = func(ctx context.Context) ([]plugin.InstanceStatus, error) {
 			return reporter.Status(ctx, d.describe())
 		}
-		r.watchers = append(r.watchers, pollEvery(interval))
+		r.watchers = append(r.watchers, job.Every(interval))
 	}
 	return r
 }
@@ -99,13 +100,13 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		}
 		return len(failed) > 0 || allAreReady
 	}
-	decided := waitUntil(ctx, r.limit, r.watchers, isDecided)
+	decided := job.WaitUntil(ctx, r.limit, isDecided, r.watchers...)
 	for !decided && ctx.Err() == nil {
 		more := r.moreTime()
 		if more == 0 {
 			break
 		}
-		decided = waitUntil(ctx, more, r.watchers, isDecided)
+		decided = job.WaitUntil(ctx, more, isDecided, r.watchers...)
 	}
 	switch {
 	case len(failed) > 0 && (decided || ctx.Err() == nil):

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -32,7 +33,7 @@ func TestInstanceThatHasWaitedForAnotherAppBecomesReady(t *testing.T) {
 	r := &readiness{
 		deployment: &deploymentpb.Deployment{Entrypoint: true, Instances: 1}, limit: time.Minute, printf: t.Logf,
 		shown: map[string]string{}, wasReady: map[string]bool{},
-		patience: newPatience(g.members["worker"]), watchers: []watcher{pollEvery(time.Millisecond)},
+		patience: newPatience(g.members["worker"]), watchers: []job.Watcher{job.Every(time.Millisecond)},
 		rows: func(context.Context) ([]*deploymentpb.Instance, error) {
 			next := &deploymentpb.Instance{State: deploymentpb.InstanceState_INSTANCE_STATE_EXITED, ExitCode: 1}
 			if len(rows) == 2*maxExits {

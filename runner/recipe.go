@@ -13,6 +13,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/recipe"
 )
@@ -20,7 +21,7 @@ import (
 // This file stores the recipes of deployments in the cluster, and reads them.
 
 func recipeAPI(o *operation) recipepb.RecipeServiceClient {
-	return recipepb.NewRecipeServiceClient(o.config.Client.Conn())
+	return recipepb.NewRecipeServiceClient(o.Conn)
 }
 
 // storeRecipe stores the recipe of a deployment, if its platform and the servers have recipes. A failure is only a
@@ -37,7 +38,7 @@ func (s *deployStage) storeRecipe(
 		err = s.putRecipe(ctx, d.GetId(), req.Artifact, recorded)
 	}
 	if err != nil && !errs.Is(err, errs.Unimplemented) && ctx.Err() == nil {
-		s.printf("Warning: the recipe of v%d is not stored, so a restore needs the project's files: %v\n",
+		s.Printf("Warning: the recipe of v%d is not stored, so a restore needs the project's files: %v\n",
 			d.GetSequence(), err)
 	}
 }
@@ -55,11 +56,11 @@ func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin
 		row.Origin.AddedPaths = part.AddedPaths
 	}
 	for _, text := range part.LeftOut {
-		row.LeftOut = append(row.LeftOut, s.attempt.output.Text(text))
+		row.LeftOut = append(row.LeftOut, s.Log.RecordText(text))
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 	defer cancel()
-	_, err = recipeAPI(s.operation).Put(ctx, &recipepb.PutRequest{Fence: s.fence, Recipe: row, Content: content})
+	_, err = recipeAPI(s.operation).Put(ctx, &recipepb.PutRequest{Fence: s.Fence, Recipe: row, Content: content})
 	return err
 }
 
@@ -78,7 +79,7 @@ func openRecipe(ctx context.Context, o *operation, row *recipepb.Recipe) (recipe
 		return recipe.Opened{}, fmt.Errorf("get the recipe: %w", err)
 	}
 	content, err := recipe.Decode(answer.GetContent())
-	o.hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
+	o.Log.Hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
 	return recipe.Opened{Recipe: row, Content: content}, err
 }
 
@@ -105,7 +106,7 @@ func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 	for _, app := range c.GetApps() {
 		if !isListed[app.GetName()] {
 			failures = append(failures, errs.New(errs.NotFound, "v%d of %s has no recipe: deploy it from the project's "+
-				`files with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.spec.GetWorkspace()))
+				`files with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.Spec.GetWorkspace()))
 		}
 	}
 	return opened, errors.Join(failures...)

@@ -34,16 +34,16 @@ func deployRecipe(ctx context.Context, p appPipeline) error {
 	if err != nil || !r.GetScaled() || r.GetInstances() == d.GetInstances() {
 		return err
 	}
-	return p.stage("scale", p.app.Name, func() (string, error) {
+	return p.Stage("scale", p.app.Name, func() (string, error) {
 		return scaleStage{p.operation}.resize(ctx, d, r.GetInstances())
 	})
 }
 
 // recipeContext keeps the runner's logins from an image that a limited token has named.
 func recipeContext(ctx context.Context, o *operation, r recipe.Opened) context.Context {
-	forbidden := allowance.Forbidden(o.attempt.registration.GetAllowances())
+	forbidden := allowance.Forbidden(o.Registration.GetAllowances())
 	if r.GetConfined() && slices.Contains(forbidden, allowance.RunnerUser) {
-		return plugin.WithoutLogins(ctx, o.spec.GetProject())
+		return plugin.WithoutLogins(ctx, o.Spec.GetProject())
 	}
 	return ctx
 }
@@ -55,7 +55,7 @@ func recipeArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact,
 		return artifact, nil
 	}
 	r := p.replay.recipes[p.app.Name]
-	err := p.stage("recipe", p.app.Name, func() (_ string, err error) {
+	err := p.Stage("recipe", p.app.Name, func() (_ string, err error) {
 		if err := checkRestored(p, r); err != nil {
 			return "", err
 		}
@@ -78,7 +78,7 @@ func checkRestored(p appPipeline, r recipe.Opened) error {
 	}
 	for _, name := range r.GetVolumes() {
 		saved := p.replay.checkpoint.Volume(name)
-		mayBeEmpty := p.spec.GetCheckpoint().GetStartEmpty() || (saved != nil && saved.GetBackupId() == "")
+		mayBeEmpty := p.Spec.GetCheckpoint().GetStartEmpty() || (saved != nil && saved.GetBackupId() == "")
 		exists := slices.ContainsFunc(p.known.Volumes, func(v plugin.Volume) bool { return v.Name == name })
 		if !exists && !mayBeEmpty {
 			return errs.New(errs.Conflict, "its volume %s is not restored: "+
@@ -106,14 +106,14 @@ func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deployme
 		artifact.Origin = nil
 	}
 	if !artifact.GetImage().GetPushed() {
-		artifact.Host = p.config.Host
+		artifact.Host = p.Host
 	}
-	create := &deploymentpb.CreateBuildRequest{App: p.ref(), Fence: p.fence, Plugin: recipeBuilder}
+	create := &deploymentpb.CreateBuildRequest{App: p.ref(), Fence: p.Fence, Plugin: recipeBuilder}
 	created, err := p.deployments.CreateBuild(ctx, create)
 	if err != nil {
 		return nil, fmt.Errorf("record the build: %w", err)
 	}
-	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: p.fence, Artifact: artifact}
+	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: p.Fence, Artifact: artifact}
 	finished, err := p.deployments.FinishBuild(ctx, finish)
 	if err != nil {
 		return nil, fmt.Errorf("record the build: %w", err)
@@ -145,6 +145,6 @@ func relaxPlacement(ctx context.Context, p appPipeline, artifact *deploymentpb.A
 		p.replay.unplaced.Delete(p.app.Name) // The placement was not the cause.
 		return nil
 	}
-	p.printf("Warning: %s runs without its placement until it is deployed again: %v\n", p.app.Name, conflict)
+	p.Printf("Warning: %s runs without its placement until it is deployed again: %v\n", p.app.Name, conflict)
 	return nil
 }

@@ -49,9 +49,9 @@ func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint
 	return r.withPipeline(ctx, o, func(p *pipeline) error {
 		apps := slices.DeleteFunc(slices.Clone(p.project.Apps), func(app *projectfile.App) bool {
 			isApp := func(wanted *checkpointpb.App) bool { return wanted.GetName() == app.Name }
-			return (app.Task && !o.spec.GetRehearsal()) || !slices.ContainsFunc(c.GetApps(), isApp)
+			return (app.Task && !o.Spec.GetRehearsal()) || !slices.ContainsFunc(c.GetApps(), isApp)
 		})
-		defer p.warnOfPorts(ctx, p.appRef(""))
+		defer p.warnOfPorts(ctx, p.AppRef(""))
 		return errors.Join(p.startApps(ctx, apps), unreadable)
 	})
 }
@@ -67,7 +67,7 @@ func (r *replay) withPipeline(ctx context.Context, o *operation, fn func(*pipeli
 	p := &pipeline{
 		operation: &own,
 		folder:    &projectFolder{path: dir.Path, temp: dir},
-		project:   recipe.Project(slices.Collect(maps.Values(r.recipes)), o.spec.GetWorkspace(), dir.Path),
+		project:   recipe.Project(slices.Collect(maps.Values(r.recipes)), o.Spec.GetWorkspace(), dir.Path),
 		replay:    r,
 	}
 	for _, step := range []func(context.Context, *pipeline) error{findVolumes, adaptRecipes, findDatabases} {
@@ -84,7 +84,7 @@ func findVolumes(ctx context.Context, p *pipeline) error {
 	if err != nil {
 		return fmt.Errorf("list the volumes: %w", err)
 	}
-	known := p.attempt.registration
+	known := p.Registration
 	known.Volumes = answer.GetProject().GetVolumes()
 	for i, block := range p.project.Volumes {
 		hasCopies := slices.ContainsFunc(known.GetVolumes(), func(v *deploymentpb.Volume) bool {
@@ -123,7 +123,7 @@ func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
 				body.Placement = nil
 			}
 			// A directory that the machine lacks has lost its data.
-			if body.Container != nil && !p.spec.GetCheckpoint().GetStartEmpty() {
+			if body.Container != nil && !p.Spec.GetCheckpoint().GetStartEmpty() {
 				body.Container.CreateBinds = false
 			}
 		})
@@ -139,9 +139,9 @@ func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
 // outside keep their live settings, so that a test shows whether they start with these.
 func leaveSource(p *pipeline, app *projectfile.App) {
 	source := p.replay.checkpoint.GetWorkspace()
-	if projectfile.MayBeProduction(source) && !p.attempt.registration.GetFork().GetIsTest() {
+	if projectfile.MayBeProduction(source) && !p.Registration.GetFork().GetIsTest() {
 		if names := recipe.DropOverrides(app); len(names) > 0 {
-			p.printf("Warning: in a fork, %s does not get what the blocks for workspace %q set: %s.\n",
+			p.Printf("Warning: in a fork, %s does not get what the blocks for workspace %q set: %s.\n",
 				app.Name, source, strings.Join(names, ", "))
 		}
 	}
@@ -172,6 +172,6 @@ func findDatabases(ctx context.Context, p *pipeline) error {
 			}
 		}
 	}
-	p.setSecrets(p.project.Secrets)
+	p.SetSecrets(p.project.Secrets)
 	return nil
 }

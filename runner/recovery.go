@@ -25,7 +25,7 @@ type recoveryStage struct {
 }
 
 func (s *recoveryStage) api() workspacepb.RestoreServiceClient {
-	return workspacepb.NewRestoreServiceClient(s.config.Client.Conn())
+	return workspacepb.NewRestoreServiceClient(s.Conn)
 }
 
 // load reads what is left to do.
@@ -48,10 +48,10 @@ func (s *recoveryStage) run(ctx context.Context) error {
 		return err
 	}
 	if s.phase() == projectpb.Restore_PHASE_DONE {
-		s.printf("nothing is left to restore\n")
+		s.Printf("nothing is left to restore\n")
 		return nil
 	}
-	err := s.stage("images", "", func() (_ string, err error) {
+	err := s.Stage("images", "", func() (_ string, err error) {
 		s.images, err = restoreImages(ctx, s.operation, s.work.GetCheckpoint())
 		return amount.Count(len(s.images), "image"), err
 	})
@@ -59,7 +59,7 @@ func (s *recoveryStage) run(ctx context.Context) error {
 		return err
 	}
 	if s.phase() == projectpb.Restore_PHASE_DEPLOYING {
-		s.printf("the data was restored earlier, and stays as it is\n")
+		s.Printf("the data was restored earlier, and stays as it is\n")
 	} else if err := s.restoreData(ctx); err != nil {
 		return err
 	}
@@ -78,8 +78,8 @@ func (s *recoveryStage) restoreData(ctx context.Context) error {
 	if err := s.checkAppsReturn(ctx); err != nil {
 		return err
 	}
-	if s.attempt.isDisposable() {
-		if err := s.stage("copy settings", "", func() (string, error) { return workspace.copySettings(ctx) }); err != nil {
+	if s.IsDisposable() {
+		if err := s.Stage("copy settings", "", func() (string, error) { return workspace.copySettings(ctx) }); err != nil {
 			return err
 		}
 	}
@@ -111,7 +111,7 @@ func (s *recoveryStage) restoreData(ctx context.Context) error {
 
 // checkReachesApps refuses to replace the data of an app that this runner cannot stop.
 func (s *recoveryStage) checkReachesApps(ctx context.Context) error {
-	list, err := s.listDeployments(ctx, s.appRef(""))
+	list, err := s.listDeployments(ctx, s.AppRef(""))
 	for _, d := range list {
 		if !s.deployment(d).isHere() {
 			return errs.New(errs.Conflict, `v%d of %s is on %s, where this job cannot stop it: `+
@@ -140,7 +140,7 @@ func (s *recoveryStage) checkAppsReturn(ctx context.Context) error {
 		}
 		s.images[r.GetImage()] = name
 	}
-	if missing == nil || s.spec.GetCheckpoint().GetAllowMissingApps() {
+	if missing == nil || s.Spec.GetCheckpoint().GetAllowMissingApps() {
 		return nil
 	}
 	return errs.New(errs.Conflict, "nothing was changed, because not all apps would come back: "+
@@ -155,7 +155,7 @@ func (s *recoveryStage) deploy(ctx context.Context) error {
 		return err
 	}
 	isLacking := func(volume string) bool { return slices.Contains(restore.GetLackingVolumes(), volume) }
-	if s.spec.TestsRestore() { // The status of the backups names these apps as left out.
+	if s.Spec.TestsRestore() { // The status of the backups names these apps as left out.
 		c.Apps = slices.DeleteFunc(c.Apps, func(app *checkpointpb.App) bool { return !app.GetHasRecipe() })
 	}
 	wanted := len(c.GetApps())
@@ -176,7 +176,7 @@ func (s *recoveryStage) deploy(ctx context.Context) error {
 
 // destroyUnreleased destroys what an interrupted job has deployed of apps that do not serve.
 func (s *recoveryStage) destroyUnreleased(ctx context.Context, apps []*checkpointpb.App) error {
-	list, err := s.listDeployments(ctx, s.appRef(""))
+	list, err := s.listDeployments(ctx, s.AppRef(""))
 	if err != nil {
 		return err
 	}

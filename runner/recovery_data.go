@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/allowance"
 	"waypoint/internal/task"
 	"waypoint/runner/databases"
+	"waypoint/runner/job"
 )
 
 // parallelVolumes is how many volumes of a workspace are restored at a time.
@@ -34,7 +35,7 @@ func newRecoveryData(s *recoveryStage) recoveryData {
 		if !slices.Contains(restore.GetLackingDatabases(), db.GetName()) {
 			job := databaseStage{s.operation}.job()
 			if db.GetRecord().GetConfined() {
-				job.Forbidden = allowance.Forbidden(s.attempt.registration.GetAllowances())
+				job.Forbidden = allowance.Forbidden(s.Registration.GetAllowances())
 			}
 			d.databases = append(d.databases, databases.Recovery{Job: job, Work: s.work, Saved: db, Images: s.images})
 		}
@@ -52,10 +53,10 @@ func newRecoveryData(s *recoveryStage) recoveryData {
 // volumes, because an app may have several.
 func (d recoveryData) runnerFor(present *deploymentpb.Volume) *jobpb.Target {
 	beside := cmp.Or(present, cmp.Or(d.work.GetVolumes()...))
-	if beside == nil || beside.Agent() == d.config.Host {
-		return &jobpb.Target{Host: d.config.Host, RunnerId: d.attempt.runner.id}
+	if beside == nil {
+		return job.HostTarget(d.Job, d.Host)
 	}
-	return &jobpb.Target{Host: beside.Agent()}
+	return job.HostTarget(d.Job, beside.Agent())
 }
 
 // fetch reads the backups into volumes and databases that no app uses.
@@ -88,14 +89,14 @@ func (d recoveryData) each(
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			name := verb + " volume " + volume
-			volumeFailures[i] = d.stage(name, "", func() (string, error) {
-				return d.submitPart(ctx, volume, step, progressOf(d.operation, name))
+			volumeFailures[i] = d.Stage(name, "", func() (string, error) {
+				return d.submitPart(ctx, volume, step, d.Progress(name))
 			})
 		})
 	}
 	var failures []error
 	for _, db := range d.databases {
-		err := d.stage(verb+" database", db.Saved.GetName(), func() (string, error) { return forDatabase(db) })
+		err := d.Stage(verb+" database", db.Saved.GetName(), func() (string, error) { return forDatabase(db) })
 		failures = append(failures, err)
 	}
 	parts.Wait()
@@ -105,7 +106,7 @@ func (d recoveryData) each(
 // discard removes what was fetched, also in a job that was canceled. A workspace that cannot serve without the restore
 // keeps the databases for the next job.
 func (d recoveryData) discard(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), job.CallTimeout)
 	defer cancel()
 	if d.phase() == projectpb.Restore_PHASE_FETCHING {
 		for _, db := range d.databases {
@@ -114,7 +115,7 @@ func (d recoveryData) discard(ctx context.Context) {
 	}
 	for _, volume := range d.volumes {
 		if _, err := d.submitPart(ctx, volume, jobpb.CheckpointWork_STEP_DISCARD, func(string) {}); err != nil {
-			d.printf("Warning: cannot remove the fetched files of volume %s: %v\n", volume, err)
+			d.Printf("Warning: cannot remove the fetched files of volume %s: %v\n", volume, err)
 		}
 	}
 }
@@ -123,9 +124,8 @@ func (d recoveryData) discard(ctx context.Context) {
 func (d recoveryData) submitPart(
 	ctx context.Context, volume string, step jobpb.CheckpointWork_Step, progress func(string),
 ) (string, error) {
-	parts := partStage{d.operation}
-	work := &jobpb.CheckpointWork{Id: d.spec.GetCheckpoint().GetId(), Step: step}
-	return parts.follow(ctx, parts.newPart(d.targets[volume], volume, work), progress)
+	work := &jobpb.CheckpointWork{Id: d.Spec.GetCheckpoint().GetId(), Step: step}
+	return job.RunPart(ctx, d.Job, job.NewPart(d.Job, d.targets[volume], volume, work), progress)
 }
 
 // runPart is the other end of submitPart. It finds restic's image itself, because the submitter may be the runner of a
@@ -135,8 +135,8 @@ func (s *recoveryStage) runPart(ctx context.Context, stage string) (_ string, er
 		return "", err
 	}
 	c := s.work.GetCheckpoint()
-	image := c.Volume(s.spec.GetVolume()).GetToolImage()
-	if c != nil && s.spec.GetCheckpoint().GetStep() != jobpb.CheckpointWork_STEP_DISCARD {
+	image := c.Volume(s.Spec.GetVolume()).GetToolImage()
+	if c != nil && s.Spec.GetCheckpoint().GetStep() != jobpb.CheckpointWork_STEP_DISCARD {
 		c.Images = slices.DeleteFunc(c.Images, func(i *checkpointpb.Image) bool { return i.GetName() != image })
 		if s.images, err = restoreImages(ctx, s.operation, c); err != nil {
 			return "", err

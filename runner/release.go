@@ -16,7 +16,7 @@ type releaseStage struct{ appPipeline }
 // run releases d. If d is nil, it releases the deployment that the job selects, by default the latest successful
 // deployment.
 func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error {
-	err := s.stage("release", s.app.Name, func() (_ string, err error) {
+	err := s.Stage("release", s.app.Name, func() (_ string, err error) {
 		if d == nil {
 			d, err = s.findDeployment(ctx)
 			if err != nil {
@@ -51,7 +51,7 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 }
 
 func (s releaseStage) findDeployment(ctx context.Context) (*deploymentpb.Deployment, error) {
-	if wanted := s.spec.GetDeploymentIds(); len(wanted) > 0 {
+	if wanted := s.Spec.GetDeploymentIds(); len(wanted) > 0 {
 		return s.getDeployment(ctx, wanted[0])
 	}
 	list, err := s.listDeployments(ctx, s.ref())

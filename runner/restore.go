@@ -9,6 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -34,7 +35,7 @@ func (r *Runner) restoreLost(ctx context.Context) {
 }
 
 func (r *Runner) submitRestores(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 	defer cancel()
 	for name, platform := range r.config.Plugins.Platforms {
 		restorer, ok := platform.(plugin.Restorer)
@@ -81,12 +82,12 @@ func (r *Runner) submitRestore(ctx context.Context, platform, deployment string)
 type restoreStage struct{ *operation }
 
 func (s restoreStage) run(ctx context.Context) error {
-	if s.spec.GetLost() != nil {
+	if s.Spec.GetLost() != nil {
 		return s.undoLost(ctx)
 	}
-	return s.stage("restore", s.spec.GetApp(), func() (string, error) {
+	return s.Stage("restore", s.Spec.GetApp(), func() (string, error) {
 		restored := 0
-		for _, id := range s.spec.GetDeploymentIds() {
+		for _, id := range s.Spec.GetDeploymentIds() {
 			d, err := s.getDeployment(ctx, id)
 			if err != nil {
 				return "", err

@@ -17,13 +17,13 @@ func awaitDurable(ctx context.Context, o *operation, c *checkpointpb.Checkpoint)
 	if err := (databaseStage{o}).job().Archives().Secure(ctx, c); err != nil {
 		return err
 	}
-	return o.copies(o.appRef("")).AwaitCopied(ctx, c)
+	return o.copies(o.AppRef("")).AwaitCopied(ctx, c)
 }
 
 // returnData returns the volumes with copies and the PostgreSQL databases to a checkpoint, and waits until a second
 // machine has them. The job must be in charge of an atomic update whose apps are stopped. Any runner can repeat it.
 func returnData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
-	copies := o.copies(o.appRef(""))
+	copies := o.copies(o.AppRef(""))
 	plan, err := volumes.PlanReturn(ctx, copies, c)
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func returnData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 	var returning task.WaitGroup
 	for i, r := range plan {
 		returning.Go(func() {
-			failures[i] = o.stage("return volume", r.Volume.GetName(), func() (string, error) {
+			failures[i] = o.Stage("return volume", r.Volume.GetName(), func() (string, error) {
 				return "volume " + r.Volume.GetName() + " has its earlier files", r.Run(ctx, copies)
 			})
 		})
@@ -47,7 +47,7 @@ func returnDatabases(ctx context.Context, o *operation, c *checkpointpb.Checkpoi
 		if saved.GetLsn() == "" {
 			continue
 		}
-		err := o.stage("return database", saved.GetName(), func() (string, error) {
+		err := o.Stage("return database", saved.GetName(), func() (string, error) {
 			return databaseStage{o}.job().Return(ctx, c, saved, o.attempt.update.id)
 		})
 		if err != nil {

@@ -32,10 +32,10 @@ func (s rollbackStage) run(ctx context.Context) error {
 	var steps []step
 	var notFound error
 	for _, app := range apps {
-		target, last, err := s.find(ctx, s.appRef(app))
+		target, last, err := s.find(ctx, s.AppRef(app))
 		if errs.Is(err, errs.NotFound) {
 			notFound = err
-			s.updateStage("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
+			s.UpdateStage("rollback", app, jobpb.StageState_STAGE_STATE_SKIPPED, err.Error())
 			continue
 		}
 		if err != nil {
@@ -62,16 +62,16 @@ func (s rollbackStage) run(ctx context.Context) error {
 
 // apps returns the job's app, or all apps of the project.
 func (s rollbackStage) apps(ctx context.Context) ([]string, error) {
-	if app := s.spec.GetApp(); app != "" {
+	if app := s.Spec.GetApp(); app != "" {
 		return []string{app}, nil
 	}
-	answer, err := s.projects.GetProject(ctx, &projectpb.GetProjectRequest{Name: s.spec.GetProject()})
+	answer, err := s.projects.GetProject(ctx, &projectpb.GetProjectRequest{Name: s.Spec.GetProject()})
 	if err != nil {
 		return nil, err
 	}
 	var apps []string
 	for _, app := range answer.GetProject().GetApps() {
-		if app.IsIn(s.spec.GetWorkspace()) {
+		if app.IsIn(s.Spec.GetWorkspace()) {
 			apps = append(apps, app.GetName())
 		}
 	}
@@ -90,7 +90,7 @@ func (s rollbackStage) find(
 	if err != nil {
 		return nil, nil, err
 	}
-	if ids := s.spec.GetDeploymentIds(); len(ids) > 0 {
+	if ids := s.Spec.GetDeploymentIds(); len(ids) > 0 {
 		return findNamed(list, h, ids[0])
 	}
 	isServingTask := func(d *deploymentpb.Deployment) bool {
@@ -128,7 +128,7 @@ func findNamed(
 }
 
 func (s rollbackStage) release(ctx context.Context, d *deploymentpb.Deployment, last *deploymentpb.Release) error {
-	return s.stage(s.spec.Verb(), d.GetApp().GetApp(), func() (string, error) {
+	return s.Stage(s.Spec.Verb(), d.GetApp().GetApp(), func() (string, error) {
 		releaser, err := s.config.Plugins.Releaser(last.GetPlugin())
 		if err != nil {
 			return "", err

@@ -12,12 +12,12 @@ import (
 // rollBackData returns the releases and the data of a workspace to the kept checkpoint that the job names. That is an
 // atomic update, so a failure changes nothing, and the update's own checkpoint undoes it.
 func rollBackData(ctx context.Context, o *operation) error {
-	request := &checkpointpb.ListRollbacksRequest{Project: o.spec.GetProject(), Workspace: o.spec.GetWorkspace()}
+	request := &checkpointpb.ListRollbacksRequest{Project: o.Spec.GetProject(), Workspace: o.Spec.GetWorkspace()}
 	answer, err := checkpointAPI(o).ListRollbacks(ctx, request)
 	if err != nil {
 		return fmt.Errorf("list the checkpoints: %w", err)
 	}
-	id := o.spec.GetCheckpoint().GetId()
+	id := o.Spec.GetCheckpoint().GetId()
 	rollback := answer.Find(id)
 	switch {
 	case rollback == nil:
@@ -41,7 +41,7 @@ func rollBackData(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
-	return o.stage("keep checkpoint", "", func() (string, error) {
+	return o.Stage("keep checkpoint", "", func() (string, error) {
 		return fmt.Sprintf(`to undo this, run "waypoint rollback -data -project=%s -workspace=%s -checkpoint=%s"`,
 			undo.GetProject(), undo.GetWorkspace(), undo.GetId()), nil
 	})
@@ -58,8 +58,8 @@ func prefetchDatabases(ctx context.Context, o *operation, rollback *checkpointpb
 	}
 	c := rollback.GetCheckpoint()
 	for _, name := range rollback.GetDatabases() {
-		err := o.stage("restore", name, func() (string, error) {
-			return "ready to take the database's place", databases.Prefetch(ctx, job, c, c.Database(name), o.fence.GetJobId())
+		err := o.Stage("restore", name, func() (string, error) {
+			return "ready to take the database's place", databases.Prefetch(ctx, job, c, c.Database(name), o.Fence.GetJobId())
 		})
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func dropPrefetched(ctx context.Context, o *operation, rollback *checkpointpb.Ro
 	defer cancel()
 	for _, name := range rollback.GetDatabases() {
 		if err := databases.DropPrefetched(ctx, databaseStage{o}.job(), name); err != nil {
-			o.printf("Warning: a copy of database %s may be left (see \"waypoint database list\"): %v\n", name, err)
+			o.Printf("Warning: a copy of database %s may be left (see \"waypoint database list\"): %v\n", name, err)
 		}
 	}
 }

@@ -33,8 +33,8 @@ func (s *deployStage) setRules(ctx context.Context) error {
 	if s.hadRules && s.replay != nil {
 		return nil // A restore must not bring back a password that has been changed since.
 	}
-	sites := hostnamepb.NewSiteServiceClient(s.config.Client.Conn())
-	_, err := sites.SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.fence, Rules: s.app.Rules})
+	sites := hostnamepb.NewSiteServiceClient(s.Conn)
+	_, err := sites.SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.Fence, Rules: s.app.Rules})
 	if errs.Is(err, errs.Unimplemented) {
 		return errs.New(errs.Unimplemented, "htpasswd, allow, compress and pages in a url block need release 0.2 "+
 			"on all servers: see \"waypoint operator upgrade check\"")

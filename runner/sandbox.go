@@ -47,15 +47,15 @@ func checkDirectories(project *projectfile.Project) error {
 
 // warnOfUnguarded says where nothing keeps the containers of a confined job away from the machines.
 func warnOfUnguarded(ctx context.Context, o *operation) {
-	if !o.appOf(nil).Forbids(allowance.MachineAddresses) {
+	if !o.AppOf(nil).Forbids(allowance.MachineAddresses) {
 		return
 	}
-	hosts := slices.Clone(o.attempt.registration.GetUnguardedHosts())
-	if !slices.Contains(hosts, o.config.Host) && !isGuarded(ctx, o) {
-		hosts = append(hosts, o.config.Host)
+	hosts := slices.Clone(o.Registration.GetUnguardedHosts())
+	if !slices.Contains(hosts, o.Host) && !isGuarded(ctx, o) {
+		hosts = append(hosts, o.Host)
 	}
 	if len(hosts) > 0 {
-		o.printf("Warning: on %s, this job's containers and builds can reach link-local addresses and the machines' "+
+		o.Printf("Warning: on %s, this job's containers and builds can reach link-local addresses and the machines' "+
 			"ports. Only the machine service closes them: see \"waypoint machine list\".\n", strings.Join(hosts, ", "))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/volumes"
 )
@@ -19,7 +20,7 @@ import (
 type saveStage struct{ *operation }
 
 func (s saveStage) api() checkpointpb.BackupServiceClient {
-	return checkpointpb.NewBackupServiceClient(s.config.Client.Conn())
+	return checkpointpb.NewBackupServiceClient(s.Conn)
 }
 
 // run goes on after the failure of a volume or a database, and then saves the others as a partial checkpoint.
@@ -30,17 +31,17 @@ func (s saveStage) run(ctx context.Context) error {
 	}
 	archives := databaseStage(s).job().Archives()
 	if err := archives.AwaitBaseBackups(ctx); err != nil {
-		s.printf("Warning: %v\n", err) // Archive refuses a database that still lacks its backup.
+		s.Printf("Warning: %v\n", err) // Archive refuses a database that still lacks its backup.
 	}
 	c, err := takeCheckpoint(ctx, s.operation)
 	if err != nil {
 		return err
 	}
-	request := &checkpointpb.FinishRequest{Fence: s.fence, DatabaseBytes: map[string]uint64{}}
+	request := &checkpointpb.FinishRequest{Fence: s.Fence, DatabaseBytes: map[string]uint64{}}
 	var failures []error
 	for _, db := range c.GetDatabases() {
 		archive := func() (string, error) { return archives.Archive(ctx, db) }
-		if err := s.stage("database "+db.GetName(), "", archive); err != nil {
+		if err := s.Stage("database "+db.GetName(), "", archive); err != nil {
 			failures = append(failures, err)
 			request.FailedDatabases = append(request.FailedDatabases, db.GetName())
 		}
@@ -48,20 +49,20 @@ func (s saveStage) run(ctx context.Context) error {
 	}
 	for _, v := range c.GetVolumes() {
 		save := func() (string, error) { return s.saveVolume(ctx, c.GetId(), v) }
-		if err := s.stage("volume "+v.GetName(), "", save); err != nil {
+		if err := s.Stage("volume "+v.GetName(), "", save); err != nil {
 			failures = append(failures, err)
 			request.FailedVolumes = append(request.FailedVolumes, v.GetName())
 		}
 	}
 	if len(failures) == 0 || len(failures) < len(c.GetDatabases())+len(c.GetVolumes()) {
-		failures = append(failures, s.stage("save", "", func() (string, error) { return s.finish(ctx, c, request) }))
+		failures = append(failures, s.Stage("save", "", func() (string, error) { return s.finish(ctx, c, request) }))
 	}
 	return errors.Join(failures...)
 }
 
 // saveVolume saves a volume on its machine, and notes in v which image has done that.
 func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *checkpointpb.Volume) (string, error) {
-	api := volumepb.NewVolumeServiceClient(s.config.Client.Conn())
+	api := volumepb.NewVolumeServiceClient(s.Conn)
 	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: v.GetName()})
 	switch {
 	case err == nil && work.GetBackups() == nil:
@@ -74,13 +75,13 @@ func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *check
 	v.ToolImage = work.GetBackups().GetSchedule().GetImage()
 	stage := "volume " + v.GetName()
 	target := &jobpb.Target{Host: work.GetVolume().Agent()}
-	part := partStage(s).newPart(target, v.GetName(), &jobpb.CheckpointWork{Id: checkpointID, Save: true})
-	if target.GetHost() != s.config.Host {
-		return partStage(s).follow(ctx, part, progressOf(s.operation, stage))
+	part := job.NewPart(s.Job, target, v.GetName(), &jobpb.CheckpointWork{Id: checkpointID, Save: true})
+	if target.GetHost() != s.Host {
+		return job.RunPart(ctx, s.Job, part, s.Progress(stage))
 	}
-	job := volumeJob(s.operation, stage)
-	job.Spec = part
-	return volumes.Save(ctx, job, s.provideTool)
+	here := volumeJob(s.operation, stage)
+	here.Spec = part
+	return volumes.Save(ctx, here, s.provideTool)
 }
 
 func (s saveStage) provideTool(ctx context.Context, image string) (string, error) {
@@ -104,7 +105,7 @@ func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint, reque
 		return "", err
 	}
 	for _, text := range answer.GetLeftOut() {
-		s.printf("left out: %s\n", text)
+		s.Printf("left out: %s\n", text)
 	}
 	kind := "checkpoint"
 	if len(request.GetFailedDatabases())+len(request.GetFailedVolumes()) > 0 {
@@ -123,10 +124,10 @@ func (s saveStage) leaveOut(ctx context.Context, blocks []projectfile.Volume) er
 		}
 	}
 	slices.Sort(names)
-	if s.attempt.isDisposable() || slices.Equal(names, s.attempt.registration.GetLeftOutVolumes()) {
+	if s.IsDisposable() || slices.Equal(names, s.Registration.GetLeftOutVolumes()) {
 		return nil
 	}
-	if _, err := s.api().LeaveOut(ctx, &checkpointpb.LeaveOutRequest{Fence: s.fence, Volumes: names}); err != nil {
+	if _, err := s.api().LeaveOut(ctx, &checkpointpb.LeaveOutRequest{Fence: s.Fence, Volumes: names}); err != nil {
 		return fmt.Errorf(`record the volumes with "backup = false": %w`, err)
 	}
 	return nil

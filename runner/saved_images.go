@@ -57,7 +57,7 @@ func neededImages(c *checkpointpb.Checkpoint, recipes []*recipepb.Recipe) (all [
 }
 
 func imageBucket(o *operation) savedimage.Bucket {
-	return savedimage.Bucket{API: checkpointpb.NewSavedImageServiceClient(o.config.Client.Conn())}
+	return savedimage.Bucket{API: checkpointpb.NewSavedImageServiceClient(o.Conn)}
 }
 
 // saveImages copies the images that a checkpoint needs to the bucket. An image that cannot be read must not keep the
@@ -69,7 +69,7 @@ func saveImages(
 		saved, err := saveImage(ctx, o, needed)
 		switch {
 		case errors.Is(err, errUnreadableImage) && ctx.Err() == nil:
-			o.printf("Warning: %v\n", err)
+			o.Printf("Warning: %v\n", err)
 			shown := cmp.Or(needed.recipe.GetSourceImage(), needed.name)
 			c.LeftOut = append(c.LeftOut, fmt.Sprintf("image %.900s, which could not be read", shown))
 		case err != nil:
@@ -105,7 +105,7 @@ func saveImage(ctx context.Context, o *operation, needed neededImage) (*checkpoi
 	}
 	saved, err := bucket.Save(ctx, needed.name, image)
 	if err == nil {
-		o.printf("saved image %s (%s)\n", needed.name, amount.Bytes(saved.GetBytes()))
+		o.Printf("saved image %s (%s)\n", needed.name, amount.Bytes(saved.GetBytes()))
 	}
 	return saved, err
 }
@@ -113,7 +113,7 @@ func saveImage(ctx context.Context, o *operation, needed neededImage) (*checkpoi
 // exportImage reads an image with a digest from its registry, and any other from the engine. It then tries the other.
 func exportImage(ctx context.Context, o *operation, needed neededImage, dir string) (v1.Image, error) {
 	if needed.recipe.GetConfined() {
-		ctx = plugin.WithoutLogins(ctx, o.spec.GetProject())
+		ctx = plugin.WithoutLogins(ctx, o.Spec.GetProject())
 	}
 	hasDigest := strings.Contains(needed.name, "@")
 	var login string
@@ -157,12 +157,12 @@ func restoreImage(ctx context.Context, o *operation, checkpointID string, saved 
 		return "", err
 	}
 	// A test must also read the layers that the cluster still has.
-	if o.spec.GetCheckpoint().GetIsolated() && o.spec.GetPartOf() == nil {
+	if o.Spec.GetCheckpoint().GetIsolated() && o.Spec.GetPartOf() == nil {
 		if err := savedimage.Verify(image); err != nil {
 			return "", err
 		}
 	}
-	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.output())
+	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.Output())
 }
 
 // fetchUnsavedImage is like restoreImage, for an image that only the engine or a registry has. The copy outlasts the
@@ -177,7 +177,7 @@ func fetchUnsavedImage(ctx context.Context, o *operation, recipe *recipepb.Recip
 	if err != nil {
 		return "", err
 	}
-	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.output())
+	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.Output())
 }
 
 // toolImage returns the name by which a job that saves a checkpoint runs the image with restic on this machine. If no

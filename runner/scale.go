@@ -13,11 +13,11 @@ import (
 type scaleStage struct{ *operation }
 
 func (s scaleStage) run(ctx context.Context) error {
-	return s.stage("scale", s.spec.GetApp(), func() (string, error) { return s.scale(ctx) })
+	return s.Stage("scale", s.Spec.GetApp(), func() (string, error) { return s.scale(ctx) })
 }
 
 func (s scaleStage) scale(ctx context.Context) (string, error) {
-	ids := s.spec.GetDeploymentIds()
+	ids := s.Spec.GetDeploymentIds()
 	if len(ids) != 1 {
 		return "", errs.New(errs.Invalid, "the job names %d deployments to scale, not one", len(ids))
 	}
@@ -25,7 +25,7 @@ func (s scaleStage) scale(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return s.resize(ctx, d, s.spec.GetInstances())
+	return s.resize(ctx, d, s.Spec.GetInstances())
 }
 
 // resize changes the number of instances, records it, and waits until the instances are ready.
@@ -40,7 +40,7 @@ func (s scaleStage) resize(ctx context.Context, d *deploymentpb.Deployment, want
 			"change it in the project file and run \"waypoint up\"", d.GetPlugin())
 	}
 	if !s.deployment(d).isHere() {
-		return "", errs.New(errs.Invalid, "v%d runs on host %s, not on %s", d.GetSequence(), d.GetHost(), s.config.Host)
+		return "", errs.New(errs.Invalid, "v%d runs on host %s, not on %s", d.GetSequence(), d.GetHost(), s.Host)
 	}
 	if err := s.checkSharing(ctx, platform, d); err != nil {
 		return "", err
@@ -53,14 +53,14 @@ func (s scaleStage) resize(ctx context.Context, d *deploymentpb.Deployment, want
 	err = scaler.Scale(ctx, &plugin.ScaleRequest{
 		Deployment: *s.deployment(d).describe(),
 		Instances:  int(wanted),
-		ShareData:  s.spec.GetShareData(),
-		Output:     s.attempt,
+		ShareData:  s.Spec.GetShareData(),
+		Output:     s.Log,
 	})
 	if err != nil {
 		return "", err
 	}
-	api := deploymentpb.NewInstanceServiceClient(s.config.Client.Conn())
-	record := &deploymentpb.ScaleRequest{DeploymentId: d.GetId(), Fence: s.fence, Instances: wanted}
+	api := deploymentpb.NewInstanceServiceClient(s.Conn)
+	record := &deploymentpb.ScaleRequest{DeploymentId: d.GetId(), Fence: s.Fence, Instances: wanted}
 	answer, err := api.Scale(ctx, record)
 	if err != nil {
 		return "", fmt.Errorf("record the number of instances: %w", err)
@@ -78,7 +78,7 @@ func (s scaleStage) resize(ctx context.Context, d *deploymentpb.Deployment, want
 // deployments without a record of their storage: for the others, the cluster has refused such a job already.
 func (s scaleStage) checkSharing(ctx context.Context, platform plugin.Platform, d *deploymentpb.Deployment) error {
 	sharer, ok := platform.(plugin.Sharer)
-	if d.GetStorage() != nil || !ok || s.spec.GetShareStorage() {
+	if d.GetStorage() != nil || !ok || s.Spec.GetShareStorage() {
 		return nil
 	}
 	shared, err := sharer.Shared(ctx, s.deployment(d).describe())
@@ -86,7 +86,7 @@ func (s scaleStage) checkSharing(ctx context.Context, platform plugin.Platform, 
 		return err
 	}
 	d.Storage = &deploymentpb.Storage{Shared: shared}
-	if conflict := d.Conflict(s.spec.GetInstances()); conflict != "" {
+	if conflict := d.Conflict(s.Spec.GetInstances()); conflict != "" {
 		return errs.New(errs.Conflict, "%s: %s", conflict, deploymentpb.ShareRemedy)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 // runningSchedules returns the newest run of each of an app's schedules, if that run has not ended. The runs are only
 // for messages, so the result is empty if the cluster does not answer.
 func (o *operation) runningSchedules(ctx context.Context, ref *apppb.Ref) (runs []*schedulepb.Run) {
-	api := schedulepb.NewScheduleServiceClient(o.config.Client.Conn())
+	api := schedulepb.NewScheduleServiceClient(o.Conn)
 	answer, _ := api.List(ctx, &schedulepb.ListRequest{App: ref})
 	for _, status := range answer.GetSchedules() {
 		if run := status.GetLastRun(); run.GetState() == schedulepb.State_STATE_RUNNING {
@@ -34,7 +34,7 @@ func (d deployment) warnOfRuns(ctx context.Context) {
 
 func (o *operation) warnOfRun(run *schedulepb.Run) {
 	app := run.GetApp()
-	o.printf("Warning: run %d of schedule %s is stopped with v%d before it has ended; "+
+	o.Printf("Warning: run %d of schedule %s is stopped with v%d before it has ended; "+
 		"to repeat it: waypoint schedule run -app=%s -workspace=%s %[2]s\n",
 		run.GetSequence(), run.GetName(), run.GetDeploymentSequence(), app.GetApp(), app.GetWorkspace())
 }

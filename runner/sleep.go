@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -19,14 +20,14 @@ const wakeWait = 2 * time.Minute
 // slept. The job goes on if they fail, because it may be what repairs them.
 func awaitWoken(ctx context.Context, o *operation) {
 	haveWoken := func() bool {
-		answer, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.appRef("")})
+		answer, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.AppRef("")})
 		return err != nil || !slices.ContainsFunc(answer.GetApps(), (*deploymentpb.AppStatus).GetWaking)
 	}
-	if !o.spec.NeedsAppsAwake() || haveWoken() {
+	if !o.Spec.NeedsAppsAwake() || haveWoken() {
 		return
 	}
-	o.printf("waking the sleeping apps of workspace %s\n", o.spec.GetWorkspace())
-	waitUntil(ctx, wakeWait, []watcher{pollEvery(readyPoll)}, haveWoken)
+	o.Printf("waking the sleeping apps of workspace %s\n", o.Spec.GetWorkspace())
+	job.WaitUntil(ctx, wakeWait, haveWoken, job.Every(readyPoll))
 }
 
 // sleepRecord returns what the cluster records about an app's sleep, or nil if there is nothing to say. An app without

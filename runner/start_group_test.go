@@ -2,7 +2,6 @@ package runner
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -110,17 +109,5 @@ func TestExitsAreExcusedWhileOtherAppsStart(t *testing.T) {
 	want(false, instance{exits: 9})
 	if p.moreTime(time.Hour) == 0 || p.moreTime(0) != 0 {
 		t.Error("the time limit does not count from when the other app became ready")
-	}
-}
-
-func TestLinesOfAppsDoNotMix(t *testing.T) {
-	var out strings.Builder
-	a, b := &prefixWriter{out: &out, prefix: "a | "}, &prefixWriter{out: &out, prefix: "b | "}
-	fmt.Fprint(a, "one")
-	fmt.Fprint(b, "10%\r100%\r\nrest")
-	fmt.Fprint(a, " line\n\n")
-	b.flush()
-	if want := "b | 100%\na | one line\na | \nb | rest\n"; out.String() != want {
-		t.Errorf("the output is %q", out.String())
 	}
 }

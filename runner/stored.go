@@ -18,7 +18,7 @@ func (s fetchStage) openStored() (*projectFolder, error) {
 	if len(texts) == 0 {
 		return nil, errs.New(errs.Conflict,
 			"the stored files of project %s have changed in the meantime: look at them, and try again",
-			s.spec.GetProject())
+			s.Spec.GetProject())
 	}
 	temp, err := statedir.NewTemp("job")
 	if err != nil {
@@ -29,20 +29,20 @@ func (s fetchStage) openStored() (*projectFolder, error) {
 		s.remove(f)
 		return nil, fmt.Errorf("write the stored files: %w", err)
 	}
-	s.printf("using the project's stored files: %s\n", strings.Join(slices.Sorted(maps.Keys(texts)), ", "))
+	s.Printf("using the project's stored files: %s\n", strings.Join(slices.Sorted(maps.Keys(texts)), ", "))
 	return f, nil
 }
 
 // autoInit lets a checkout do without a project file. See gitpb.Source.AutoInit.
 func (s fetchStage) autoInit(f *projectFolder) error {
 	f.forcesName = true
-	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.stored, Given: s.spec.GetVariables()})
+	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.stored, Given: s.Spec.GetVariables()})
 	if _, err := os.Lstat(path); err == nil {
 		return nil
 	}
-	name := s.spec.GetProject()
+	name := s.Spec.GetProject()
 	isOther := func(app string) bool { return app != name }
-	if slices.ContainsFunc(s.attempt.registration.GetApps(), isOther) {
+	if slices.ContainsFunc(s.Registration.GetApps(), isOther) {
 		return nil // The commit has lost the file with these apps, and a Dockerfile is no substitute.
 	}
 	dockerfile := projectfile.FindDockerfile(f.path)
@@ -50,7 +50,7 @@ func (s fetchStage) autoInit(f *projectFolder) error {
 		return errs.New(errs.NotFound, "the repository has no %s, Compose file or Dockerfile in /%s: "+
 			"add one, or name the directory that has one", projectfile.FileName, f.source.GetPath())
 	}
-	s.printf("there is no %s, so app %s is built from the %s\n", projectfile.FileName, name, dockerfile)
+	s.Printf("there is no %s, so app %s is built from the %s\n", projectfile.FileName, name, dockerfile)
 	f.dockerfile = dockerfile
 	text := projectfile.DockerTemplate(name, name, dockerfile)
 	return writeTexts(f.path, map[string]string{projectfile.FileName: text})

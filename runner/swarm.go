@@ -10,6 +10,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/task"
+	"waypoint/runner/job"
 	"waypoint/runner/swarm"
 )
 
@@ -103,7 +104,7 @@ func (m *swarmMember) look(ctx context.Context) (due bool, err error) {
 
 // submit queues a job and returns its ID. If the last job has not ended, or after an error, it returns that job's ID.
 func (m *swarmMember) submit(ctx context.Context, last string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, job.CallTimeout)
 	defer cancel()
 	jobs := jobpb.NewJobServiceClient(m.runner.config.Client.Conn())
 	if last != "" {
@@ -136,10 +137,10 @@ func (s swarmStage) run(ctx context.Context) error {
 		return errs.New(errs.Invalid, "this runner leaves its Docker engine alone: start it with -swarm")
 	}
 	defer task.Wake(m.jobEnded)
-	return s.stage("swarm", "", func() (string, error) {
-		if lost := s.spec.GetLostMachine(); lost != "" {
+	return s.Stage("swarm", "", func() (string, error) {
+		if lost := s.Spec.GetLostMachine(); lost != "" {
 			return s.removeMachine(ctx, m.Member, lost)
 		}
-		return m.Run(ctx, s.fence, s.attempt)
+		return m.Run(ctx, s.Fence, s.Log)
 	})
 }

@@ -18,14 +18,14 @@ import (
 
 // removeMachine removes a lost machine from the swarm, and names the data that is lost with it.
 func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, host string) (string, error) {
-	if s.spec.GetForce() {
+	if s.Spec.GetForce() {
 		return s.expelMachine(ctx, member, host)
 	}
-	removal, err := member.Remove(ctx, s.fence, host, s.attempt)
+	removal, err := member.Remove(ctx, s.Fence, host, s.Log)
 	if err != nil {
 		return "", err
 	}
-	volumeCount, volumesErr := s.loseVolumes(ctx, host, removal, s.attempt)
+	volumeCount, volumesErr := s.loseVolumes(ctx, host, removal, s.Log)
 	memberCount, membersErr := s.lostMembers(ctx, host, removal)
 	var lost []string
 	if volumeCount > 0 {
@@ -39,7 +39,7 @@ func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, hos
 		message += ", and with it " + strings.Join(lost, " and ")
 	}
 	if err := errors.Join(volumesErr, membersErr); err != nil {
-		s.printf("cannot name all that was on %s; see \"waypoint volume list\" and \"waypoint database status\": %v\n",
+		s.Printf("cannot name all that was on %s; see \"waypoint volume list\" and \"waypoint database status\": %v\n",
 			host, err)
 	}
 	return message, nil
@@ -47,7 +47,7 @@ func (s swarmStage) removeMachine(ctx context.Context, member *swarm.Member, hos
 
 // expelMachine is removeMachine for "waypoint machine", which has named the lost data already and looks after it.
 func (s swarmStage) expelMachine(ctx context.Context, member *swarm.Member, host string) (string, error) {
-	removal, err := member.Expel(ctx, s.fence, host, s.attempt)
+	removal, err := member.Expel(ctx, s.Fence, host, s.Log)
 	if err != nil {
 		return "", err
 	}
@@ -59,7 +59,7 @@ func (s swarmStage) expelMachine(ctx context.Context, member *swarm.Member, host
 func (s swarmStage) loseVolumes(
 	ctx context.Context, host string, removal swarm.Removal, output io.Writer,
 ) (int, error) {
-	api := volumepb.NewVolumeServiceClient(s.config.Client.Conn())
+	api := volumepb.NewVolumeServiceClient(s.Conn)
 	answer, err := api.ListOnHost(ctx, &volumepb.ListOnHostRequest{Host: host})
 	if err != nil {
 		return 0, err
@@ -90,7 +90,7 @@ func (s swarmStage) loseVolumes(
 
 // lostMembers names the databases that had a member on a removed machine, and returns their number.
 func (s swarmStage) lostMembers(ctx context.Context, host string, removal swarm.Removal) (int, error) {
-	api := databasepb.NewDatabaseServiceClient(s.config.Client.Conn())
+	api := databasepb.NewDatabaseServiceClient(s.Conn)
 	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{})
 	if err != nil {
 		return 0, err
@@ -110,7 +110,7 @@ func (s swarmStage) lostMembers(ctx context.Context, host string, removal swarm.
 			what = "the only member"
 			remedy = `if its backups are in a bucket, see "waypoint database restore -help"`
 		}
-		s.printf("lost: %s of database %s of project %s in workspace %s; %s\n",
+		s.Printf("lost: %s of database %s of project %s in workspace %s; %s\n",
 			what, db.Name(), db.GetApp().GetProject(), db.GetApp().GetWorkspace(), remedy)
 	}
 	return count, nil

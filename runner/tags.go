@@ -54,7 +54,7 @@ func chooseImages(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 		s := &deployStage{appPipeline: appPipeline{p, app}}
 		name, policy := pullOf(s.appPipeline)
 		if policy != "" && !runsInDocker(s.appPipeline) && !buildPulls(app) {
-			p.printf("Warning: the platform of %s pulls %s itself: for pull_policy, use \"docker-pull\".\n", app.Name, name)
+			p.Printf("Warning: the platform of %s pulls %s itself: for pull_policy, use \"docker-pull\".\n", app.Name, name)
 		}
 		if !needsChoice(s.appPipeline) {
 			continue
@@ -75,8 +75,8 @@ func chooseImages(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 			return err
 		}
 		if move := served.Move(choice.Origin); move != "" {
-			_ = p.stage(jobpb.ImageStage, app.Name, func() (string, error) { return move, nil })
-			if policy == "" && p.spec.GetAskImages() && !slices.Contains(p.spec.GetAcceptedImages(), move) {
+			_ = p.Stage(jobpb.ImageStage, app.Name, func() (string, error) { return move, nil })
+			if policy == "" && p.Spec.GetAskImages() && !slices.Contains(p.Spec.GetAcceptedImages(), move) {
 				unconfirmed = errUnconfirmed
 			}
 		}
@@ -86,7 +86,7 @@ func chooseImages(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 
 // artifactAhead returns the artifact that the job will deploy for one of its apps.
 func artifactAhead(ctx context.Context, s *deployStage, apps []*projectfile.App) (*deploymentpb.Artifact, error) {
-	if s.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+	if s.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		return s.findArtifact(ctx)
 	}
 	err := s.buildAll(ctx, apps)
@@ -135,15 +135,15 @@ func newChoice(
 	_, policy := pullOf(s.appPipeline)
 	origin := originOf(record)
 	origin.PullPolicy = string(policy)
-	for _, imported := range s.spec.GetImport().GetImages() {
+	for _, imported := range s.Spec.GetImport().GetImages() {
 		if imported.GetApp() == s.app.Name && imported.GetName() == origin.GetName() {
 			return chooseImported(ctx, s.operation, imported, policy)
 		}
 	}
-	isSelected := s.spec.GetArtifactId() != "" || s.spec.GetSkipBuild()
+	isSelected := s.Spec.GetArtifactId() != "" || s.Spec.GetSkipBuild()
 	if engine.HasOnlyTag(artifact) || (served.Keeps(origin.GetName(), policy) && !isSelected) {
 		tag := tags.Tag{
-			Name: origin.GetName(), Login: artifact.Image.Login, Served: served.Served, Images: e.Images, Output: s.output(),
+			Name: origin.GetName(), Login: artifact.Image.Login, Served: served.Served, Images: e.Images, Output: s.Output(),
 		}
 		choice, err := tag.Choose(ctx, policy)
 		if err == nil {
@@ -157,7 +157,7 @@ func newChoice(
 	}
 	if mayKeepData(s.appPipeline) && origin.GetDatabase() == "" {
 		origin.Database = tags.Database(record.GetDescription(), nil, nil)
-		found, err := e.Images.Provide(ctx, artifact, s.output())
+		found, err := e.Images.Provide(ctx, artifact, s.Output())
 		if err == nil {
 			origin.Database = tags.Describe(record.GetDescription(), found).GetDatabase()
 		} else if origin.GetDatabase() == "" && served.database() != "" {
@@ -224,7 +224,7 @@ func pullBuild(ctx context.Context, o *operation, r recipe.Opened, digest string
 	}
 	defer e.Close()
 	served := tags.Served{Origin: r.GetOrigin(), Image: r.GetImage()}
-	tag := tags.Tag{Name: r.GetOrigin().GetName(), Login: r.Login(), Served: served, Images: e.Images, Output: o.output()}
+	tag := tags.Tag{Name: r.GetOrigin().GetName(), Login: r.Login(), Served: served, Images: e.Images, Output: o.Output()}
 	choice, err := tag.Pull(ctx, digest)
 	if err != nil {
 		return err

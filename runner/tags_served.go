@@ -122,7 +122,7 @@ func (s servedApp) checkDatabase(p appPipeline, next *deploymentpb.Origin) error
 // checkMajor compares the database that has written an app's files with the one in its next image.
 func checkMajor(o *operation, app, written string, next *deploymentpb.Origin) error {
 	coming := next.GetDatabase()
-	if written == "" || coming == "" || written == coming || slices.Contains(o.spec.GetAllowMajor(), app) {
+	if written == "" || coming == "" || written == coming || slices.Contains(o.Spec.GetAllowMajor(), app) {
 		return nil
 	}
 	return errs.New(errs.Conflict, "app %s has the files of %s, but %s has %s, which may fail on them or convert them "+

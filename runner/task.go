@@ -9,6 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -43,14 +44,14 @@ func (s *deployStage) adaptToServers(req *plugin.DeployRequest, d *deploymentpb.
 		return errs.New(errs.Unimplemented, "tasks need %s", reason)
 	}
 	if s.app.MayExit && !d.MayEnd() {
-		s.printf("Warning: may_exit has no effect, because it needs %s\n", reason)
+		s.Printf("Warning: may_exit has no effect, because it needs %s\n", reason)
 		req.Lifetime = plugin.KeepsRunning
 	}
 	if s.app.Idle != nil && d.GetSleepSpec() == nil {
 		return errs.New(errs.Unimplemented, "idle needs %s", reason)
 	}
 	if len(d.GetBackends()) < len(s.app.RestartWith) {
-		s.printf("Warning: restart_with has no effect, because it needs %s\n", reason)
+		s.Printf("Warning: restart_with has no effect, because it needs %s\n", reason)
 	}
 	return nil
 }
@@ -60,7 +61,7 @@ func (s *deployStage) awaitTask(ctx context.Context, platform plugin.Platform, d
 	output := &taskOutput{deployment: d, after: map[string]uint64{}}
 	r := d.readiness(platform)
 	r.beforeShow = func() { output.print(ctx) }
-	r.watchers = append(r.watchers, pollEvery(outputPoll))
+	r.watchers = append(r.watchers, job.Every(outputPoll))
 	failed, err := r.await(ctx)
 	output.print(ctx)
 	if err != nil && len(output.after) == 0 {
@@ -81,7 +82,7 @@ func (d deployment) retire(ctx context.Context, platform plugin.Platform) {
 		err = d.suspend(ctx)
 	}
 	if err != nil {
-		d.printf("cannot clean up after v%d: %v\n", d.row.GetSequence(), err)
+		d.Printf("cannot clean up after v%d: %v\n", d.row.GetSequence(), err)
 	}
 }
 
@@ -108,7 +109,7 @@ func (o *taskOutput) print(ctx context.Context) {
 
 func (o *taskOutput) printBatch(batch *logspb.Batch) {
 	if gap := batch.GetGap(); gap.GetLines() > 0 && len(batch.GetLines()) > 0 {
-		o.printf("(%d lines are missing: %s)\n", gap.GetLines(), gap.GetReason())
+		o.Printf("(%d lines are missing: %s)\n", gap.GetLines(), gap.GetReason())
 	}
 	for _, line := range batch.GetLines() {
 		o.after[batch.GetInstanceId()] = line.GetSeq()
@@ -116,6 +117,6 @@ func (o *taskOutput) printBatch(batch *logspb.Batch) {
 		if line.GetPartial() {
 			end = ""
 		}
-		o.printf("%s%s", line.GetData(), end)
+		o.Printf("%s%s", line.GetData(), end)
 	}
 }

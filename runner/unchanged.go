@@ -20,7 +20,7 @@ import (
 // would have to stop the serving deployment for it. Otherwise it returns nil. It also returns nil after an error, which
 // the new deployment then meets again and reports. It brings the recipe of the returned deployment up to date.
 func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifact) *deploymentpb.Deployment {
-	if s.spec.GetForce() || s.app.Task || s.replay != nil {
+	if s.Spec.GetForce() || s.app.Task || s.replay != nil {
 		return nil
 	}
 	answer, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.ref()})
@@ -45,7 +45,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) || !hasSamePorts(status, s.ports) {
 		return nil
 	}
-	if !sameLifecycle(d, s.app) || d.GetOnlyMarkedValues() != s.attempt.registration.GetOnlyMarkedValues() {
+	if !sameLifecycle(d, s.app) || d.GetOnlyMarkedValues() != s.Registration.GetOnlyMarkedValues() {
 		return nil
 	}
 	if record == nil {
@@ -71,14 +71,14 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	}
 	req.KeepAddresses = isAtomic(s.pipeline) || s.keepsAddresses(ctx) // Any new version would hold the workspace.
 	// Otherwise a database would restart each time that an admin and a limited token take turns.
-	forbidden := allowance.Forbidden(s.attempt.registration.GetAllowances())
+	forbidden := allowance.Forbidden(s.Registration.GetAllowances())
 	req.KeepConfined = slices.Contains(forbidden, allowance.MachineAddresses)
 	if same, err := comparer.Unchanged(ctx, serving.describe(), req); err != nil || !same {
 		return nil
 	}
 	s.storeRecipe(ctx, platform, req, d)
 	if plan.LeftOut != "" {
-		s.printf("%s", plan.LeftOut)
+		s.Printf("%s", plan.LeftOut)
 	}
 	return d
 }

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/client"
+	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 )
 
@@ -28,7 +29,7 @@ type upCheckpoint struct {
 // withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
 func withWayBack(p *pipeline, deploy func() error) error {
 	// The way back from an import is its old host. The checkpoint of a failed attempt would lack that host's later writes.
-	if isAtomic(p) || p.spec.GetRehearsal() || p.spec.GetImport() != nil {
+	if isAtomic(p) || p.Spec.GetRehearsal() || p.Spec.GetImport() != nil {
 		return deploy()
 	}
 	p.checkpoint = &upCheckpoint{}
@@ -38,7 +39,7 @@ func withWayBack(p *pipeline, deploy func() error) error {
 	}
 	p.attempt.mu.Lock()
 	defer p.attempt.mu.Unlock()
-	if text := describeAftermath(p.attempt.stages, p.checkpoint.taken); text != "" {
+	if text := describeAftermath(p.Log.Stages(), p.checkpoint.taken); text != "" {
 		return fmt.Errorf("%w; %s", err, text)
 	}
 	return err
@@ -46,17 +47,17 @@ func withWayBack(p *pipeline, deploy func() error) error {
 
 // beforeChange takes the job's checkpoint at its first call, if the workspace has data. Further calls wait for that.
 func beforeChange(ctx context.Context, p *pipeline) {
-	if p.checkpoint == nil || !p.attempt.registration.GetNeedsCheckpoint() {
+	if p.checkpoint == nil || !p.Registration.GetNeedsCheckpoint() {
 		return
 	}
 	p.checkpoint.once.Do(func() {
 		ctx, cancel := context.WithTimeout(ctx, upCheckpointLimit)
 		defer cancel()
-		_ = p.stage("take checkpoint", "", func() (string, error) { // It returns nil.
-			request := &checkpointpb.TakeRequest{Fence: p.fence}
+		_ = p.Stage("take checkpoint", "", func() (string, error) { // It returns nil.
+			request := &checkpointpb.TakeRequest{Fence: p.Fence}
 			answer, err := checkpointAPI(p.operation).Take(ctx, request, client.Waits(upCheckpointLimit))
 			if err != nil {
-				p.printf("Warning: \"waypoint rollback -data\" cannot undo this job, which has no checkpoint: %v\n", err)
+				p.Printf("Warning: \"waypoint rollback -data\" cannot undo this job, which has no checkpoint: %v\n", err)
 				return "going on without one", nil
 			}
 			p.checkpoint.taken = answer.GetCheckpoint()
@@ -66,7 +67,7 @@ func beforeChange(ctx context.Context, p *pipeline) {
 }
 
 // describeAftermath says what the stages of a failed job have changed, or returns "". The checkpoint may be nil.
-func describeAftermath(stages []stageState, c *checkpointpb.Checkpoint) string {
+func describeAftermath(stages []job.StageState, c *checkpointpb.Checkpoint) string {
 	var released, tried []string
 	for _, s := range stages {
 		switch {

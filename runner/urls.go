@@ -11,17 +11,18 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/runner/job"
 )
 
 // URLs implements projectfile.Provider.
 func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, job.CallTimeout)
 	defer cancel()
-	spec := p.op.spec
+	spec := p.op.Spec
 	// Only a registered app can have a name, and a new commit may bring new apps.
 	isNew := func(target string) bool {
 		app, _ := deploymentpb.SplitAppPort(target)
-		return !slices.Contains(p.op.attempt.registration.GetApps(), app)
+		return !slices.Contains(p.op.Registration.GetApps(), app)
 	}
 	if slices.ContainsFunc(wanted, isNew) {
 		req := &projectpb.ApplyProjectRequest{Name: spec.GetProject(), Apps: all}
@@ -32,7 +33,7 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 	hostnames := hostnamepb.NewHostnameServiceClient(p.op.config.Client.Conn())
 	answer, err := hostnames.ReserveURLs(ctx, &hostnamepb.ReserveURLsRequest{
 		App:   &apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()},
-		Fence: p.op.fence,
+		Fence: p.op.Fence,
 		Apps:  wanted,
 	})
 	// A server of release 0.3 takes "APP:PORT" for an invalid name.
@@ -52,7 +53,7 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 			"the server has sent %d URLs for %d apps", len(answer.GetUrls()), len(wanted))
 	}
 	for _, warning := range answer.GetWarnings() {
-		p.op.printf("Warning: %s\n", warning)
+		p.op.Printf("Warning: %s\n", warning)
 	}
 	urls := map[string]string{}
 	for i, app := range wanted {
@@ -63,13 +64,13 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 
 // runsWithoutURL is projectfile.Options.RunsWithoutURL. It asks only about the apps of the job.
 func (p valueProvider) runsWithoutURL(app string) (bool, error) {
-	only := p.op.spec.GetApp()
-	if (only != "" && only != app) || !slices.Contains(p.op.attempt.registration.GetApps(), app) {
+	only := p.op.Spec.GetApp()
+	if (only != "" && only != app) || !slices.Contains(p.op.Registration.GetApps(), app) {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, job.CallTimeout)
 	defer cancel()
-	status, err := p.op.deployments.Status(ctx, &deploymentpb.StatusRequest{App: p.op.appRef(app)})
+	status, err := p.op.deployments.Status(ctx, &deploymentpb.StatusRequest{App: p.op.AppRef(app)})
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return false, err
 	}

@@ -17,14 +17,14 @@ type volumeStage struct{ *operation }
 
 func (s volumeStage) run(ctx context.Context) error {
 	verb, run := "restore", (*volumes.Job).Restore
-	switch s.spec.GetOperation() {
+	switch s.Spec.GetOperation() {
 	case jobpb.Operation_OPERATION_VOLUME_BACKUP:
 		verb, run = "backup", (*volumes.Job).Backup
 	case jobpb.Operation_OPERATION_VOLUME_TEST:
 		verb, run = "test", (*volumes.Job).Test
 	}
-	name := verb + " " + s.spec.GetVolume()
-	err := s.stage(name, "", func() (string, error) { return run(volumeJob(s.operation, name), ctx) })
+	name := verb + " " + s.Spec.GetVolume()
+	err := s.Stage(name, "", func() (string, error) { return run(volumeJob(s.operation, name), ctx) })
 	// The status of the volume shows the error next to the volume's name, so the stage's name is removed from it.
 	return errors.Unwrap(err)
 }
@@ -32,17 +32,17 @@ func (s volumeStage) run(ctx context.Context) error {
 // volumeJob describes the job to package volumes, which shows its progress in a stage.
 func volumeJob(o *operation, stage string) *volumes.Job {
 	return &volumes.Job{
-		Conn:       o.config.Client.Conn(),
-		Fence:      o.fence,
-		Spec:       o.spec,
-		AssignedAt: o.attempt.job.GetAssignedAt().AsTime(),
-		Host:       o.config.Host,
-		Copies:     o.copies(o.appRef("")),
-		App:        o.appOf(o.appRef("")),
+		Conn:       o.Conn,
+		Fence:      o.Fence,
+		Spec:       o.Spec,
+		AssignedAt: o.AssignedAt,
+		Host:       o.Host,
+		Copies:     o.copies(o.AppRef("")),
+		App:        o.AppOf(o.AppRef("")),
 		Entrypoint: o.config.findEntrypoint,
-		Output:     o.attempt,
-		Hide:       o.hide,
-		Progress:   progressOf(o, stage),
+		Output:     o.Log,
+		Hide:       o.Log.Hide,
+		Progress:   o.Progress(stage),
 	}
 }
 
@@ -73,14 +73,14 @@ func (r *Runner) watchVolumes(ctx context.Context) {
 // machines without a permanent runner, where nothing calls watchVolumes. A failure does not matter, because the
 // platform looks at the volumes itself.
 func (p *pipeline) observeVolumes(ctx context.Context, recorded []*deploymentpb.Volume) {
-	if !p.spec.Deploys() || !p.attempt.registration.GetRecordsVolumeIds() {
+	if !p.Spec.Deploys() || !p.Registration.GetRecordsVolumeIds() {
 		return
 	}
 	var own []*volumepb.Volume
 	for _, v := range recorded {
-		if v.GetWorkspace() == p.project.Workspace && v.Agent() == p.config.Host {
+		if v.GetWorkspace() == p.project.Workspace && v.Agent() == p.Host {
 			own = append(own, &volumepb.Volume{Project: p.project.Name, Volume: v})
 		}
 	}
-	_ = volumes.Observe(ctx, volumepb.NewVolumeServiceClient(p.config.Client.Conn()), p.config.Host, own)
+	_ = volumes.Observe(ctx, volumepb.NewVolumeServiceClient(p.Conn), p.Host, own)
 }

@@ -37,11 +37,11 @@ func passTicket(node context.Context, a *attempt, keep *runnerpb.Keep) {
 
 // serveFiles runs a job that serves the files of a volume.
 func serveFiles(ctx context.Context, o *operation) error {
-	stage := "files " + o.spec.GetVolume()
-	return o.stage(stage, "", func() (string, error) {
+	stage := "files " + o.Spec.GetVolume()
+	return o.Stage(stage, "", func() (string, error) {
 		select {
 		case ticket := <-o.attempt.tickets:
-			return "on " + o.config.Host, serveUser(ctx, o, stage, ticket)
+			return "on " + o.Host, serveUser(ctx, o, stage, ticket)
 		case <-time.After(userLimit):
 			return "", errs.New(errs.Deadline, "the command that has asked for the files has not connected")
 		case <-ctx.Done():
@@ -53,7 +53,7 @@ func serveFiles(ctx context.Context, o *operation) error {
 func serveUser(ctx context.Context, o *operation, stage string, ticket filesTicket) error {
 	connected, disconnect := context.WithCancel(client.WithToken(ticket.node, client.TokenOf(ctx)))
 	defer disconnect()
-	user, err := files.Accept(connected, o.config.Client.Conn(), ticket.id)
+	user, err := files.Accept(connected, o.Conn, ticket.id)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func serveUser(ctx context.Context, o *operation, stage string, ticket filesTick
 	job.Progress = func(message string) { fmt.Fprintln(job.Output, message) }
 	err = volumes.ServeFiles(ctx, job, user)
 	if err != nil && errors.Is(context.Cause(ctx), errCanceled) {
-		err = errs.New(errs.Canceled, "job %s was canceled", o.fence.GetJobId())
+		err = errs.New(errs.Canceled, "job %s was canceled", o.Fence.GetJobId())
 	}
 	farewell := time.AfterFunc(farewellLimit, disconnect)
 	defer farewell.Stop()

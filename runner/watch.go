@@ -3,13 +3,13 @@ package runner
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/internal/resume"
 	"waypoint/internal/task"
+	"waypoint/runner/job"
 )
 
 // instances returns the cluster's rows of the deployment's instances. With ended, it includes those that have ended.
@@ -21,7 +21,7 @@ func (d deployment) instances(ctx context.Context, ended bool) ([]*deploymentpb.
 
 // watch is the watcher for the cluster's rows of the deployment's instances.
 func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
-	api := deploymentpb.NewWatchServiceClient(d.config.Client.Conn())
+	api := deploymentpb.NewWatchServiceClient(d.Conn)
 	retry := func(err error) bool { return !isPermanent(err) }
 	policy := resume.Policy{MinPause: retryMin, MaxPause: time.Second, Retry: retry}
 	_ = policy.Run(ctx, func(ctx context.Context, progress func()) error {
@@ -36,45 +36,7 @@ func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
 		return err
 	})
 	// Nodes of release 0.1 do not let jobs watch.
-	pollEvery(readyPoll)(ctx, changed)
-}
-
-// pollEvery returns a watcher that notifies at each interval.
-func pollEvery(interval time.Duration) watcher {
-	return func(ctx context.Context, changed chan<- struct{}) {
-		for task.Sleep(ctx, interval) == nil {
-			task.Wake(changed)
-		}
-	}
-}
-
-// A watcher notifies changed when there is a reason to look again, until ctx ends.
-type watcher func(ctx context.Context, changed chan<- struct{})
-
-// waitUntil calls done at once, after each notification by a watcher, and at the time limit, until done returns true.
-// It reports whether done has returned true before ctx ended.
-func waitUntil(ctx context.Context, limit time.Duration, watchers []watcher, done func() bool) bool {
-	if done() {
-		return true
-	}
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	changed := make(chan struct{}, 1)
-	for _, watch := range watchers {
-		watching.Go(func() { watch(limited, changed) })
-	}
-	for {
-		select {
-		case <-limited.Done():
-			return ctx.Err() == nil && done()
-		case <-changed:
-			if done() {
-				return true
-			}
-		}
-	}
+	job.Every(readyPoll)(ctx, changed)
 }
 
 // awaitReady waits until all instances of a running deployment are ready, but no longer than the limit, and returns how
@@ -85,8 +47,7 @@ func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready 
 	if !d.row.GetEntrypoint() {
 		return wanted, nil
 	}
-	// A node that is cut off from the others reports no change, so the rows are polled too.
-	done := waitUntil(ctx, limit, []watcher{d.watch, pollEvery(failurePoll)}, func() bool {
+	isDecided := func() bool {
 		var rows []*deploymentpb.Instance
 		rows, err = d.instances(ctx, false)
 		ready = countReady(fromRows(rows, map[string]bool{}))
@@ -96,7 +57,9 @@ func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready 
 			ready += int(now.GetCompleted()) - int(d.row.GetCompleted())
 		}
 		return err != nil || ready >= wanted
-	})
+	}
+	// A node that is cut off from the others reports no change, so the rows are polled too.
+	done := job.WaitUntil(ctx, limit, isDecided, d.watch, job.Every(failurePoll))
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("list the instances of v%d: %w", d.row.GetSequence(), err)

@@ -12,31 +12,32 @@ import (
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/job"
 )
 
 // workspaceStage forks or destroys the job's workspace. It needs no project file, and each of its steps can be repeated.
 type workspaceStage struct{ *operation }
 
 func (s workspaceStage) api() workspacepb.WorkspaceServiceClient {
-	return workspacepb.NewWorkspaceServiceClient(s.config.Client.Conn())
+	return workspacepb.NewWorkspaceServiceClient(s.Conn)
 }
 
 // fork copies the settings and the data of another workspace. For a rehearsal, it also starts that workspace's apps.
 func (s workspaceStage) fork(ctx context.Context) error {
-	if s.spec.GetRehearsal() && !s.attempt.registration.GetFork().GetIsRehearsal() {
+	if s.Spec.GetRehearsal() && !s.Registration.GetFork().GetIsRehearsal() {
 		return errs.New(errs.Unimplemented, "%s", jobpb.RehearsalNeedsUpgrade)
 	}
 	if _, err := s.api().BeginFork(ctx, &workspacepb.BeginForkRequest{}); err != nil {
 		return err
 	}
-	if s.attempt.registration.GetFork().GetComplete() {
-		s.printf("an earlier attempt has copied everything\n")
+	if s.Registration.GetFork().GetComplete() {
+		s.Printf("an earlier attempt has copied everything\n")
 		return nil
 	}
 	if _, err := volumeFork(s.operation, "").Sources(ctx); err != nil {
 		return err // A volume has nothing of that time, which is better said before the databases are copied.
 	}
-	if err := s.stage("copy settings", "", func() (string, error) { return s.copySettings(ctx) }); err != nil {
+	if err := s.Stage("copy settings", "", func() (string, error) { return s.copySettings(ctx) }); err != nil {
 		return err
 	}
 	if err := leftoverStage(s).removeStrays(ctx); err != nil {
@@ -47,7 +48,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 		return err
 	}
 	_, err = s.api().FinishFork(ctx, &workspacepb.FinishForkRequest{})
-	if err != nil || !s.spec.GetRehearsal() {
+	if err != nil || !s.Spec.GetRehearsal() {
 		return err
 	}
 	return deployRecipes(ctx, s.operation, checkpoint, nil)
@@ -61,17 +62,17 @@ func (s workspaceStage) copySettings(ctx context.Context) (string, error) {
 			return "", err
 		}
 		for _, warning := range answer.GetWarnings() {
-			s.printf("Warning: %s\n", warning)
+			s.Printf("Warning: %s\n", warning)
 		}
 		request.After = answer.GetNext()
 	}
-	own := &workspacepb.InspectRequest{Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace()}
+	own := &workspacepb.InspectRequest{Project: s.Spec.GetProject(), Workspace: s.Spec.GetWorkspace()}
 	answer, err := s.api().Inspect(ctx, own)
 	if names := answer.GetContents().GetVariables(); len(names) > 0 {
-		s.printf("variables: %s\n", strings.Join(names, ", "))
+		s.Printf("variables: %s\n", strings.Join(names, ", "))
 	}
 	if names := answer.GetContents().GetSecrets(); len(names) > 0 {
-		s.printf("generated secrets: %s\n", strings.Join(names, ", "))
+		s.Printf("generated secrets: %s\n", strings.Join(names, ", "))
 	}
 	variables := amount.Count(len(answer.GetContents().GetVariables()), "variable")
 	secrets := amount.Count(len(answer.GetContents().GetSecrets()), "generated secret")
@@ -89,9 +90,9 @@ func (s workspaceStage) destroy(ctx context.Context) error {
 	if err := leftoverStage(s).run(ctx); err != nil {
 		return err
 	}
-	return s.stage("delete records", "", func() (string, error) {
+	return s.Stage("delete records", "", func() (string, error) {
 		_, err := s.api().Forget(ctx, &workspacepb.ForgetRequest{})
-		return "workspace " + s.spec.GetWorkspace() + " is destroyed", err
+		return "workspace " + s.Spec.GetWorkspace() + " is destroyed", err
 	})
 }
 
@@ -105,13 +106,13 @@ func (s workspaceStage) destroyHere(ctx context.Context) error {
 
 // abandon ends the records of the deployments and databases whose hosts are not connected.
 func (s workspaceStage) abandon(ctx context.Context) error {
-	list, err := s.listDeployments(ctx, s.appRef(""))
+	list, err := s.listDeployments(ctx, s.AppRef(""))
 	if err != nil {
 		return err
 	}
 	for _, d := range list {
-		s.printf("Warning: v%d of %s may still run on %s.\n", d.GetSequence(), d.GetApp().GetApp(), d.GetHost())
-		request := &deploymentpb.DestroyDeploymentRequest{Id: d.GetId(), Fence: s.fence}
+		s.Printf("Warning: v%d of %s may still run on %s.\n", d.GetSequence(), d.GetApp().GetApp(), d.GetHost())
+		request := &deploymentpb.DestroyDeploymentRequest{Id: d.GetId(), Fence: s.Fence}
 		if _, err := s.deployments.DestroyDeployment(ctx, request); err != nil {
 			return fmt.Errorf("record that v%d is destroyed: %w", d.GetSequence(), err)
 		}
@@ -120,18 +121,18 @@ func (s workspaceStage) abandon(ctx context.Context) error {
 }
 
 func (s workspaceStage) destroyDatabases(ctx context.Context, alsoElsewhere bool) error {
-	api := databasepb.NewDatabaseServiceClient(s.config.Client.Conn())
-	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: s.appRef("")})
+	api := databasepb.NewDatabaseServiceClient(s.Conn)
+	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: s.AppRef("")})
 	if err != nil {
 		return fmt.Errorf("list databases: %w", err)
 	}
 	for _, status := range answer.GetDatabases() {
 		db := status.GetDatabase()
 		host := db.GetSpec().GetPlacement().GetRunnerHost()
-		if host != "" && host != s.config.Host && !alsoElsewhere {
+		if host != "" && host != s.Host && !alsoElsewhere {
 			continue
 		}
-		err := s.stage("destroy database", db.Name(), func() (string, error) {
+		err := s.Stage("destroy database", db.Name(), func() (string, error) {
 			return databaseStage(s).job().Destroy(ctx, db.Name(), true)
 		})
 		if err != nil {
@@ -142,12 +143,12 @@ func (s workspaceStage) destroyDatabases(ctx context.Context, alsoElsewhere bool
 }
 
 func (s workspaceStage) destroyApps(ctx context.Context) error {
-	list, err := s.listDeployments(ctx, s.appRef(""))
+	list, err := s.listDeployments(ctx, s.AppRef(""))
 	list = slices.DeleteFunc(list, func(d *deploymentpb.Deployment) bool { return !s.deployment(d).isHere() })
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	return s.stage("destroy apps", "", func() (string, error) {
+	return s.Stage("destroy apps", "", func() (string, error) {
 		if err := destroyStage(s).destroyReleases(ctx, list); err != nil {
 			return "", err
 		}
@@ -158,8 +159,8 @@ func (s workspaceStage) destroyApps(ctx context.Context) error {
 // awaitBackups waits for the jobs that read the workspace's volumes. Unlike others, they can run beside this job.
 func (s workspaceStage) awaitBackups(ctx context.Context) error {
 	request := &jobpb.ListRequest{
-		Project:   s.spec.GetProject(),
-		Workspace: s.spec.GetWorkspace(),
+		Project:   s.Spec.GetProject(),
+		Workspace: s.Spec.GetWorkspace(),
 		States:    []jobpb.State{jobpb.State_STATE_RUNNING},
 	}
 	readsVolume := func(job *jobpb.Job) bool {
@@ -170,7 +171,7 @@ func (s workspaceStage) awaitBackups(ctx context.Context) error {
 		answer, err := s.jobs.List(ctx, request)
 		return err == nil && !slices.ContainsFunc(answer.GetJobs(), readsVolume)
 	}
-	if !waitUntil(ctx, callTimeout, []watcher{pollEvery(failurePoll)}, haveEnded) {
+	if !job.WaitUntil(ctx, job.CallTimeout, haveEnded, job.Every(failurePoll)) {
 		return errs.New(errs.Conflict, `a backup of a volume has not ended: see "waypoint job list", and repeat the command`)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/workspacepb"
 	"waypoint/runner/databases"
+	"waypoint/runner/job"
 	"waypoint/runner/volumes"
 )
 
@@ -43,7 +44,7 @@ func (s workspaceStage) forkData(ctx context.Context) (*checkpointpb.Checkpoint,
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
-		err := s.stage("start database", name, func() (string, error) {
+		err := s.Stage("start database", name, func() (string, error) {
 			return pending[name].Finish(ctx, checkpoint.Database(name))
 		})
 		if err != nil {
@@ -54,7 +55,7 @@ func (s workspaceStage) forkData(ctx context.Context) (*checkpointpb.Checkpoint,
 }
 
 func (s workspaceStage) warnOfEarlierCopy(what string) {
-	s.printf("Warning: the data is not all of one instant: an interrupted job has copied %s. "+
+	s.Printf("Warning: the data is not all of one instant: an interrupted job has copied %s. "+
 		"If that matters, destroy the fork and make it again.\n", what)
 }
 
@@ -66,7 +67,7 @@ func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies
 	for {
 		answer, err := s.api().GetSources(ctx, &workspacepb.GetSourcesRequest{})
 		if err != nil {
-			return false, fmt.Errorf("list the databases of workspace %s: %w", s.spec.GetFork().GetFrom(), err)
+			return false, fmt.Errorf("list the databases of workspace %s: %w", s.Spec.GetFork().GetFrom(), err)
 		}
 		needsCheckpoint = needsCheckpoint || answer.GetNeedsCheckpoint()
 		next := slices.IndexFunc(answer.GetSources(), isLeft)
@@ -75,9 +76,9 @@ func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies
 		}
 		source := answer.GetSources()[next]
 		name := source.GetStatus().GetDatabase().Name()
-		err = s.stage("copy database", name, func() (string, error) {
+		err = s.Stage("copy database", name, func() (string, error) {
 			if !needsCheckpoint {
-				return databaseStage(s).job().Fork(ctx, source, s.spec.GetFork().GetAt())
+				return databaseStage(s).job().Fork(ctx, source, s.Spec.GetFork().GetAt())
 			}
 			c, message, err := databaseStage(s).job().ForkForCheckpoint(ctx, source)
 			if c != nil {
@@ -110,9 +111,10 @@ func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointp
 	}
 	for _, source := range sources {
 		name := "volume " + source.Name()
-		err := s.stage(name, "", func() (string, error) {
+		err := s.Stage(name, "", func() (string, error) {
 			if source.NeedsEngine() {
-				return partStage(s).runOn(ctx, s.runnerFor(source), source.Name(), progressOf(s.operation, name))
+				part := job.NewPart(s.Job, s.runnerFor(source), source.Name(), nil)
+				return job.RunPart(ctx, s.Job, part, s.Progress(name))
 			}
 			return volumeFork(s.operation, name).BySnapshot(ctx, source)
 		})
@@ -126,10 +128,10 @@ func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointp
 // runnerFor selects a runner on the machine of a volume. The backup of a missing volume is restored on this machine.
 func (s workspaceStage) runnerFor(source volumes.Source) *jobpb.Target {
 	record := source.GetVolume()
-	if record.Missing() || record.Agent() == s.config.Host {
-		return &jobpb.Target{Host: s.config.Host, RunnerId: s.attempt.runner.id}
+	if record.Missing() {
+		return job.HostTarget(s.Job, s.Host)
 	}
-	return &jobpb.Target{Host: record.Agent()}
+	return job.HostTarget(s.Job, record.Agent())
 }
 
 func volumeFork(o *operation, stage string) volumes.Fork {

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/internal/amount"
 	"waypoint/runner/engine"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
 
@@ -28,7 +29,7 @@ const (
 
 // app is the service of one deployment.
 type app struct {
-	*job
+	*run
 	service    *engine.Service
 	name       string     // for users: "shop/web v3"
 	listed     layout     // where the tasks were when the job listed the services
@@ -39,16 +40,16 @@ type app struct {
 }
 
 // apps returns the services of all deployments. These are neither the services of databases nor those of other tools.
-func (j *job) apps(ctx context.Context) ([]*app, error) {
-	services, err := j.engine.Services(ctx, nil)
+func (r *run) apps(ctx context.Context) ([]*app, error) {
+	services, err := r.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := j.tasks(ctx, nil)
+	tasks, err := r.tasks(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := j.engine.Managers.Nodes(ctx)
+	nodes, err := r.engine.Managers.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -68,8 +69,8 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		}
 		name := fmt.Sprintf("%s/%s v%s",
 			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
-		here, elsewhere := whereAllowed(engine.PlacementOf(&s.Spec), nodes, j.node)
-		a := &app{job: j, service: s, name: name, mayRunHere: here, confined: !elsewhere}
+		here, elsewhere := whereAllowed(engine.PlacementOf(&s.Spec), nodes, r.node)
+		a := &app{run: r, service: s, name: name, mayRunHere: here, confined: !elsewhere}
 		a.listed = newLayout(ofService[s.ID], nodes)
 		apps = append(apps, a)
 	}
@@ -119,7 +120,7 @@ func (a *app) printf(format string, args ...any) {
 // acquire waits until no other job works on the app, and then reads the service again. It reports whether the service
 // still exists.
 func (a *app) acquire(ctx context.Context) (exists bool, err error) {
-	err = await(ctx, a.patience(otherJobLimit), func() (string, error) {
+	err = job.Await(ctx, a.patience(otherJobLimit), func() (string, error) {
 		project, workspace := a.label(engine.LabelProject), a.label(engine.LabelWorkspace)
 		other, err := a.cluster.RunningJob(ctx, project, workspace, a.label(engine.LabelApp))
 		if other == "" {
@@ -194,7 +195,7 @@ func (a *app) startReplacements(ctx context.Context) error {
 	}
 	begun := time.Now()
 	readyHere := 0
-	return await(ctx, a.patience(a.deployment.StartLimit), func() (string, error) {
+	return job.Await(ctx, a.patience(a.deployment.StartLimit), func() (string, error) {
 		now, err := a.look(ctx)
 		readyHere = max(readyHere, now.ready[a.node])
 		ready := now.readyBeside(a.node)
@@ -256,7 +257,7 @@ func (a *app) clear(ctx context.Context, nodes []string) error {
 	if err != nil {
 		return err
 	}
-	return await(ctx, a.stopLimit(), func() (string, error) {
+	return job.Await(ctx, a.stopLimit(), func() (string, error) {
 		l, err := a.look(ctx)
 		left := sum(l.unfinished, nodes)
 		if left == 0 {

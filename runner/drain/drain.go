@@ -18,7 +18,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/backoff"
 	"waypoint/runner/engine"
 )
 
@@ -38,8 +37,8 @@ type Deployment struct {
 	StartLimit time.Duration // how long a new instance may take
 }
 
-// job is one run of Run.
-type job struct {
+// run is the state of one call of Run.
+type run struct {
 	engine  *engine.Engine
 	cluster Cluster
 	output  io.Writer
@@ -56,25 +55,25 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 		return "", err
 	}
 	defer e.Close()
-	j := &job{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
-	nodes, err := j.engine.Managers.Nodes(ctx)
+	r := &run{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
+	nodes, err := r.engine.Managers.Nodes(ctx)
 	if err != nil {
 		return "", err
 	}
-	j.node = findNode(nodes, j.host)
-	if j.node == "" {
-		return j.host + " is not in the swarm", j.unlessForced(ctx, checkAbsence(work))
+	r.node = findNode(nodes, r.host)
+	if r.node == "" {
+		return r.host + " is not in the swarm", r.unlessForced(ctx, checkAbsence(work))
 	}
 	switch work.GetAction() {
 	case jobpb.MachineWork_ACTION_PREPARE:
-		return "the instances on " + j.host + " have replacements", j.prepare(ctx)
+		return "the instances on " + r.host + " have replacements", r.prepare(ctx)
 	case jobpb.MachineWork_ACTION_DRAIN:
-		return "the swarm runs nothing on " + j.host, j.drain(ctx)
+		return "the swarm runs nothing on " + r.host, r.drain(ctx)
 	case jobpb.MachineWork_ACTION_ACTIVATE:
-		return j.host + " is back in the swarm", j.activate(ctx)
+		return r.host + " is back in the swarm", r.activate(ctx)
 	case jobpb.MachineWork_ACTION_SPREAD:
-		moved, err := j.spread(ctx)
-		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), j.host), err
+		moved, err := r.spread(ctx)
+		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), r.host), err
 	}
 	return "", errs.New(errs.Unimplemented, "this runner does not know the action %s: upgrade it", work.GetAction())
 }
@@ -91,61 +90,61 @@ func checkAbsence(work *jobpb.MachineWork) error {
 }
 
 // prepare starts replacements for the machine's instances on the other machines.
-func (j *job) prepare(ctx context.Context) error {
-	if err := j.pauseNode(ctx); err != nil {
+func (r *run) prepare(ctx context.Context) error {
+	if err := r.pauseNode(ctx); err != nil {
 		return err
 	}
-	apps, err := j.apps(ctx)
+	apps, err := r.apps(ctx)
 	if err != nil {
 		return err
 	}
-	return j.each(ctx, apps, (*app).hasTasksHere, (*app).startReplacements)
+	return r.each(ctx, apps, (*app).hasTasksHere, (*app).startReplacements)
 }
 
 // drain stops all that the swarm runs on the machine, so that nothing loses what it depends on: first the instances
 // that have replacements, then those that cannot have any, and last the members and proxies of databases.
-func (j *job) drain(ctx context.Context) error {
-	if err := j.pauseNode(ctx); err != nil {
+func (r *run) drain(ctx context.Context) error {
+	if err := r.pauseNode(ctx); err != nil {
 		return err
 	}
-	apps, err := j.apps(ctx)
+	apps, err := r.apps(ctx)
 	if err != nil {
 		return err
 	}
 	movable := func(a *app) bool { return a.mayBeDoubled() && (a.hasTasksHere() || a.isMoving()) }
-	err = j.each(ctx, apps, movable, func(a *app, ctx context.Context) error {
+	err = r.each(ctx, apps, movable, func(a *app, ctx context.Context) error {
 		// Another job may have changed the service since the replacements were started.
-		if err := j.unlessForced(ctx, a.startReplacements(ctx)); err != nil {
+		if err := r.unlessForced(ctx, a.startReplacements(ctx)); err != nil {
 			return err
 		}
-		return a.shrink(ctx, j.node)
+		return a.shrink(ctx, r.node)
 	})
-	if err := j.unlessForced(ctx, err); err != nil {
+	if err := r.unlessForced(ctx, err); err != nil {
 		return err
 	}
 	bound := func(a *app) bool { return !a.mayBeDoubled() && (a.hasTasksHere() || a.isMoving()) }
-	err = j.each(ctx, apps, bound, func(a *app, ctx context.Context) error { return a.shrink(ctx, j.node) })
-	if err := j.unlessForced(ctx, err); err != nil {
+	err = r.each(ctx, apps, bound, func(a *app, ctx context.Context) error { return a.shrink(ctx, r.node) })
+	if err := r.unlessForced(ctx, err); err != nil {
 		return err
 	}
-	return j.unlessForced(ctx, j.drainNode(ctx))
+	return r.unlessForced(ctx, r.drainNode(ctx))
 }
 
 // activate lets the swarm use the machine again, and undoes what an unfinished drain has done to the services.
-func (j *job) activate(ctx context.Context) error {
-	if err := j.restoreNode(ctx); err != nil {
+func (r *run) activate(ctx context.Context) error {
+	if err := r.restoreNode(ctx); err != nil {
 		return err
 	}
-	apps, err := j.apps(ctx)
+	apps, err := r.apps(ctx)
 	if err != nil {
 		return err
 	}
-	err = j.each(ctx, apps, (*app).isMoving, func(a *app, ctx context.Context) error { return a.shrink(ctx, "") })
-	return errors.Join(err, j.awaitNode(ctx))
+	err = r.each(ctx, apps, (*app).isMoving, func(a *app, ctx context.Context) error { return a.shrink(ctx, "") })
+	return errors.Join(err, r.awaitNode(ctx))
 }
 
 // each calls fn concurrently for the selected apps, each as soon as no other job works on it.
-func (j *job) each(
+func (r *run) each(
 	ctx context.Context, apps []*app, selected func(*app) bool, fn func(*app, context.Context) error,
 ) error {
 	return engine.Each(apps, func(a *app) error {
@@ -164,11 +163,11 @@ func (j *job) each(
 }
 
 // unlessForced returns the error, or only prints it if the job is to go on whatever fails.
-func (j *job) unlessForced(ctx context.Context, err error) error {
-	if err == nil || !j.force || ctx.Err() != nil {
+func (r *run) unlessForced(ctx context.Context, err error) error {
+	if err == nil || !r.force || ctx.Err() != nil {
 		return err
 	}
-	fmt.Fprintf(j.output, "going on anyway: %v\n", err)
+	fmt.Fprintf(r.output, "going on anyway: %v\n", err)
 	return nil
 }
 
@@ -176,26 +175,9 @@ func (j *job) unlessForced(ctx context.Context, err error) error {
 const forcedLimit = 5 * time.Second
 
 // patience returns how long the job waits for something that may take as long as limit.
-func (j *job) patience(limit time.Duration) time.Duration {
-	if j.force {
+func (r *run) patience(limit time.Duration) time.Duration {
+	if r.force {
 		return min(limit, forcedLimit)
 	}
 	return limit
-}
-
-// await calls missing until it returns "", for at most limit. Otherwise missing returns what is still to happen.
-func await(ctx context.Context, limit time.Duration, missing func() (string, error)) error {
-	deadline := time.Now().Add(limit)
-	pause := backoff.New(100*time.Millisecond, 500*time.Millisecond)
-	for {
-		what, err := missing()
-		switch {
-		case err != nil || what == "":
-			return err
-		case time.Now().After(deadline):
-			return errs.New(errs.Deadline, "waited %s for %s", limit, what)
-		case pause.Wait(ctx) != nil:
-			return errs.New(errs.Canceled, "wait for %s: %w", what, context.Cause(ctx))
-		}
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/runner/engine"
+	"waypoint/runner/job"
 )
 
 const (
@@ -34,16 +35,16 @@ func takesTasks(n swarm.Node) bool {
 	return n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
-func (j *job) changeNode(ctx context.Context, change func(*swarm.NodeSpec)) error {
-	if err := j.engine.Managers.ChangeNode(ctx, j.node, change); err != nil {
-		return errs.New(errs.Unavailable, "change the availability of %s in the swarm: %w", j.host, err)
+func (r *run) changeNode(ctx context.Context, change func(*swarm.NodeSpec)) error {
+	if err := r.engine.Managers.ChangeNode(ctx, r.node, change); err != nil {
+		return errs.New(errs.Unavailable, "change the availability of %s in the swarm: %w", r.host, err)
 	}
 	return nil
 }
 
 // pauseNode keeps new tasks off the node, and records the availability that the node had.
-func (j *job) pauseNode(ctx context.Context) error {
-	return j.changeNode(ctx, func(spec *swarm.NodeSpec) {
+func (r *run) pauseNode(ctx context.Context) error {
+	return r.changeNode(ctx, func(spec *swarm.NodeSpec) {
 		if spec.Labels == nil {
 			spec.Labels = map[string]string{}
 		}
@@ -57,8 +58,8 @@ func (j *job) pauseNode(ctx context.Context) error {
 }
 
 // restoreNode gives the node the availability that pauseNode has recorded. A node that was drained by hand stays so.
-func (j *job) restoreNode(ctx context.Context) error {
-	return j.changeNode(ctx, func(spec *swarm.NodeSpec) {
+func (r *run) restoreNode(ctx context.Context) error {
+	return r.changeNode(ctx, func(spec *swarm.NodeSpec) {
 		if before := spec.Labels[engine.LabelDrained]; before != "" {
 			spec.Availability = swarm.NodeAvailability(before)
 			delete(spec.Labels, engine.LabelDrained)
@@ -67,46 +68,46 @@ func (j *job) restoreNode(ctx context.Context) error {
 }
 
 // drainNode stops the tasks that are left on the node, and waits until they have ended.
-func (j *job) drainNode(ctx context.Context) error {
-	fmt.Fprintf(j.output, "stopping what is left on %s\n", j.host)
-	err := j.changeNode(ctx, func(spec *swarm.NodeSpec) { spec.Availability = swarm.NodeAvailabilityDrain })
+func (r *run) drainNode(ctx context.Context) error {
+	fmt.Fprintf(r.output, "stopping what is left on %s\n", r.host)
+	err := r.changeNode(ctx, func(spec *swarm.NodeSpec) { spec.Availability = swarm.NodeAvailabilityDrain })
 	if err != nil {
 		return err
 	}
-	return await(ctx, engine.StopSeconds*time.Second+stopMargin, func() (string, error) {
-		nodes, err := j.engine.Managers.Nodes(ctx)
+	return job.Await(ctx, engine.StopSeconds*time.Second+stopMargin, func() (string, error) {
+		nodes, err := r.engine.Managers.Nodes(ctx)
 		if err != nil {
 			return "", err
 		}
-		tasks, err := j.tasks(ctx, client.Filters{}.Add("node", j.node))
+		tasks, err := r.tasks(ctx, client.Filters{}.Add("node", r.node))
 		if err != nil {
 			return "", err
 		}
-		left := newLayout(tasks, nodes).unfinished[j.node]
+		left := newLayout(tasks, nodes).unfinished[r.node]
 		if left == 0 {
 			return "", nil
 		}
-		return fmt.Sprintf(`%s to end on %s: see "docker node ps %[2]s"`, amount.Count(left, "container"), j.host), nil
+		return fmt.Sprintf(`%s to end on %s: see "docker node ps %[2]s"`, amount.Count(left, "container"), r.host), nil
 	})
 }
 
 // awaitNode waits until the node is in contact with the managers and, if it is a manager, counts for their quorum.
-func (j *job) awaitNode(ctx context.Context) error {
+func (r *run) awaitNode(ctx context.Context) error {
 	isBack := func(n swarm.Node) bool {
 		reachable := n.ManagerStatus == nil || n.ManagerStatus.Reachability == swarm.ReachabilityReachable
-		return n.ID == j.node && n.Status.State == swarm.NodeStateReady && reachable
+		return n.ID == r.node && n.Status.State == swarm.NodeStateReady && reachable
 	}
-	return await(ctx, nodeLimit, func() (string, error) {
-		nodes, err := j.engine.Managers.Nodes(ctx)
+	return job.Await(ctx, nodeLimit, func() (string, error) {
+		nodes, err := r.engine.Managers.Nodes(ctx)
 		if slices.ContainsFunc(nodes, isBack) {
 			return "", nil
 		}
-		return j.host + ` to be ready in the swarm: see "docker node ls"`, err
+		return r.host + ` to be ready in the swarm: see "docker node ls"`, err
 	})
 }
 
-func (j *job) tasks(ctx context.Context, filters client.Filters) ([]swarm.Task, error) {
-	found, err := j.engine.Managers.TaskList(ctx, client.TaskListOptions{Filters: filters})
+func (r *run) tasks(ctx context.Context, filters client.Filters) ([]swarm.Task, error) {
+	found, err := r.engine.Managers.TaskList(ctx, client.TaskListOptions{Filters: filters})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "list the containers of the swarm: %w", err)
 	}

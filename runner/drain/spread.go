@@ -13,6 +13,7 @@ import (
 
 	"waypoint/internal/amount"
 	"waypoint/runner/engine"
+	"waypoint/runner/job"
 )
 
 const (
@@ -23,17 +24,17 @@ const (
 )
 
 // spread gives the machine its share of the instances, and returns how many have moved.
-func (j *job) spread(ctx context.Context) (int, error) {
+func (r *run) spread(ctx context.Context) (int, error) {
 	// The machine may have lost its drain without being resumed, and an earlier job may have been interrupted.
-	if err := j.activate(ctx); err != nil {
+	if err := r.activate(ctx); err != nil {
 		return 0, err
 	}
-	nodes, err := j.engine.Managers.Nodes(ctx)
-	if !slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.ID == j.node && takesTasks(n) }) {
+	nodes, err := r.engine.Managers.Nodes(ctx)
+	if !slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.ID == r.node && takesTasks(n) }) {
 		return 0, err
 	}
-	unserved, proxyErr := j.awaitProxies(ctx)
-	apps, err := j.apps(ctx)
+	unserved, proxyErr := r.awaitProxies(ctx)
+	apps, err := r.apps(ctx)
 	if err != nil {
 		return 0, errors.Join(proxyErr, err)
 	}
@@ -43,12 +44,12 @@ func (j *job) spread(ctx context.Context) (int, error) {
 		loads[i] = load{tasks: a.listed.staying, movable: movable}
 	}
 	moves := map[*app]move{}
-	for i, m := range planMoves(loads, j.node) {
+	for i, m := range planMoves(loads, r.node) {
 		moves[apps[i]] = m
 	}
 	var moved atomic.Int64
-	concerned := func(a *app) bool { return moves[a].count > 0 || a.service.PinnedNode() == j.node }
-	err = j.each(ctx, apps, concerned, func(a *app, ctx context.Context) error {
+	concerned := func(a *app) bool { return moves[a].count > 0 || a.service.PinnedNode() == r.node }
+	err = r.each(ctx, apps, concerned, func(a *app, ctx context.Context) error {
 		if moves[a].count == 0 {
 			a.awaitRestart(ctx)
 			return nil
@@ -66,13 +67,13 @@ func workspaceOf(s *engine.Service) string {
 
 // awaitProxies waits until the proxy of each database runs on the machine. It returns the workspaces in which one does
 // not. Their apps would be ready on the machine, but could not reach the database.
-func (j *job) awaitProxies(ctx context.Context) (unserved map[string]bool, err error) {
-	services, err := j.engine.Services(ctx, nil)
+func (r *run) awaitProxies(ctx context.Context) (unserved map[string]bool, err error) {
+	services, err := r.engine.Services(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	err = await(ctx, proxyLimit, func() (missing string, err error) {
-		tasks, err := j.tasks(ctx, client.Filters{}.Add("node", j.node))
+	err = job.Await(ctx, proxyLimit, func() (missing string, err error) {
+		tasks, err := r.tasks(ctx, client.Filters{}.Add("node", r.node))
 		unserved = map[string]bool{}
 		for _, s := range services {
 			isProxy := s.Spec.Mode.Global != nil && s.Spec.Labels[engine.LabelProject] != ""
@@ -80,7 +81,7 @@ func (j *job) awaitProxies(ctx context.Context) (unserved map[string]bool, err e
 			if isProxy && !slices.ContainsFunc(tasks, runsHere) {
 				unserved[workspaceOf(s)] = true
 				missing = fmt.Sprintf(`the proxy of a database on %s (see "docker service ps --no-trunc %s")`,
-					j.host, s.Spec.Name)
+					r.host, s.Spec.Name)
 			}
 		}
 		return missing, err
@@ -123,7 +124,7 @@ func (a *app) moveHere(ctx context.Context, m move) (int, error) {
 
 // awaitReady waits until so many instances are ready.
 func (a *app) awaitReady(ctx context.Context, count int, limit time.Duration) error {
-	return await(ctx, limit, func() (string, error) {
+	return job.Await(ctx, limit, func() (string, error) {
 		l, err := a.look(ctx)
 		ready := sum(l.ready, l.nodes)
 		if ready >= count {

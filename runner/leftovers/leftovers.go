@@ -22,10 +22,10 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/backoff"
 	"waypoint/internal/statedir"
 	"waypoint/runner/engine"
 	"waypoint/runner/images"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/files"
 	"waypoint/runner/plugin/image"
@@ -96,15 +96,13 @@ func (s *sweep) summary() string {
 }
 
 // patiently repeats a step that fails, because a swarm removes the tasks of a service some time after the service.
-func (s *sweep) patiently(ctx context.Context, step func(context.Context) error) error {
-	deadline := time.Now().Add(cmp.Or(s.Patience, 30*time.Second))
-	pause := backoff.New(50*time.Millisecond, time.Second)
-	for {
-		err := step(ctx)
-		if err == nil || time.Now().After(deadline) || pause.Wait(ctx) != nil {
-			return err
-		}
+func (s *sweep) patiently(ctx context.Context, step func(context.Context) error) (err error) {
+	succeeds := func() bool {
+		err = step(ctx)
+		return err == nil
 	}
+	job.WaitUntil(ctx, cmp.Or(s.Patience, 30*time.Second), succeeds, job.Backoff(50*time.Millisecond, time.Second))
+	return err
 }
 
 // isOwnBuild reports whether an image.BuildID is that of an app in the workspace.

@@ -126,6 +126,7 @@ func bans() []ban {
 				"-internal/subprocess -runner/engine -runner/plugin",
 			"all that a plugin needs is in its request",
 		},
+		{"runner/job", "runner -runner/job -runner/plugin", "what all stages share does not know what they do"},
 		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
 		{"machine", "cluster -cluster/datadir database fsm rpc -rpc/names", "it reaches the cluster only as a client"},
 		{"machine -machine/admin command/daemon", "machine/admin", "only the admin's computer has the SSH keys"},
@@ -202,7 +203,6 @@ func manyFields() map[string]string {
 		"machine/admin/setup.System": "a field for each fact that one script finds on a machine",
 
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
-		"runner.attempt":              "its lease, its output, and what the stages of all of its apps share",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
