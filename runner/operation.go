@@ -82,7 +82,7 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_SCALE:
 		return scaleStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_RESTORE:
-		return restoreStage{o}.run(ctx)
+		return restartStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_REVERT:
 		return runRevert(ctx, o)
 	case jobpb.Operation_OPERATION_WORKSPACE_PART:

@@ -78,10 +78,10 @@ func (r *Runner) submitRestore(ctx context.Context, platform, deployment string)
 	return nil
 }
 
-// restoreStage starts the missing instances of the job's deployments on this host.
-type restoreStage struct{ *operation }
+// restartStage starts the missing instances of the job's deployments on this host.
+type restartStage struct{ *operation }
 
-func (s restoreStage) run(ctx context.Context) error {
+func (s restartStage) run(ctx context.Context) error {
 	if s.Spec.GetLost() != nil {
 		return s.undoLost(ctx)
 	}

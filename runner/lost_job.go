@@ -17,7 +17,7 @@ const platformTimeout = 2 * time.Minute
 
 // undoLost undoes the half-done work of a job whose runner was lost. It destroys the deployment that the job has begun,
 // and starts the serving deployment again.
-func (s restoreStage) undoLost(ctx context.Context) error {
+func (s restartStage) undoLost(ctx context.Context) error {
 	return s.Stage("restore", s.Spec.GetApp(), func() (string, error) {
 		lost := s.Spec.GetLost()
 		s.Printf("the runner of job %s on host %s was lost\n", lost.GetJobId(), lost.GetHost())
@@ -35,7 +35,7 @@ func (s restoreStage) undoLost(ctx context.Context) error {
 }
 
 // undoOnce is one try of undoLost. It starts the serving deployment even if the begun deployment cannot be destroyed.
-func (s restoreStage) undoOnce(ctx context.Context) (string, error) {
+func (s restartStage) undoOnce(ctx context.Context) (string, error) {
 	var done []string
 	var failures []error
 	// apply calls fn with a deployment, unless that is destroyed. Fn returns what it has done, or "".
@@ -63,7 +63,7 @@ func (s restoreStage) undoOnce(ctx context.Context) (string, error) {
 }
 
 // runServing starts the stopped instances of a deployment, if the deployment serves.
-func (s restoreStage) runServing(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
+func (s restartStage) runServing(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
 	h, err := s.history(ctx, d.GetApp())
 	if err != nil {
 		return "", err
