@@ -38,15 +38,18 @@ const (
 
 // Run works as the leader until ctx ends. Without backups it only watches the projects.
 func (s Scheduler) Run(ctx context.Context, term leader.Term) error {
-	return leader.Loop(s).Run(ctx, term, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
-		ofVolume, volumeWait := next(tx, now)
-		ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
-		ofTest, testWait := nextOfTests(tx, now)
-		ofRehearsal, rehearsalWait := nextOfRehearsals(tx, now)
-		due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest, ofRehearsal}
-		due = slices.DeleteFunc(due, func(k commandpb.Kind) bool { return k == nil })
-		return due, min(volumeWait, workspaceWait, testWait, rehearsalWait)
-	})
+	return leader.Loop(s).Run(ctx, term, Plan)
+}
+
+// Plan is the leader.Plan of the task.
+func Plan(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
+	ofVolume, volumeWait := next(tx, now)
+	ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
+	ofTest, testWait := nextOfTests(tx, now)
+	ofRehearsal, rehearsalWait := nextOfRehearsals(tx, now)
+	due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest, ofRehearsal}
+	due = slices.DeleteFunc(due, func(k commandpb.Kind) bool { return k == nil })
+	return due, min(volumeWait, workspaceWait, testWait, rehearsalWait)
 }
 
 // plannedJob is a backup or a restore test that is due at some time.

@@ -45,12 +45,12 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 	loop := leader.Loop{Store: t.Store, Now: t.Now, Logger: t.Logger}
 	return task.Run(ctx,
 		func(ctx context.Context) error { return t.watchMachines(ctx, term) },
-		func(ctx context.Context) error { return loop.Run(ctx, term, plan) },
+		func(ctx context.Context) error { return loop.Run(ctx, term, Plan) },
 	)
 }
 
-// plan returns the commands that are due for all workspaces.
-func plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {
+// Plan is the leader.Plan for the volumes of all workspaces.
+func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {
 	wait = state.NoTimeout
 	seen := map[[2]string]bool{}
 	for _, v := range tx.AllCopies() {

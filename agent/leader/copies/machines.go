@@ -29,6 +29,10 @@ const (
 	bootGrace = 45 * time.Second
 )
 
+// Signs is what a leader knows of all machines, by the IDs of their tokens. A machine that is set up again has another
+// token, and so does not inherit the silence of its predecessor.
+type Signs map[string]*signs
+
 // signs is what a leader knows of one machine.
 type signs struct {
 	lastAt time.Time // of the last sign of life
@@ -37,24 +41,32 @@ type signs struct {
 
 // watchMachines records which machines are down and which are lost, for as long as there are volumes with copies.
 func (t Task) watchMachines(ctx context.Context, term leader.Term) error {
-	known := map[string]*signs{}
+	known := Signs{}
 	for ctx.Err() == nil {
-		tx := t.Store.Read()
-		advance := &commandpb.CopiesAdvance{}
-		hasVolumes := tx.HasCopies()
-		if hasVolumes {
-			t.look(ctx, tx, known)
-			advance = judge(tx.Machines(), known, t.isBooting(tx), t.Now())
-		}
-		if isNews(tx.Machines(), advance) && ctx.Err() == nil {
-			t.record(ctx, term, advance)
-		} else if !hasVolumes {
-			clear(known)
+		if !t.CheckMachines(ctx, term, known) {
 			t.awaitVolumes(ctx)
 		}
 		_ = task.Sleep(ctx, lookInterval) // The loop checks ctx.
 	}
 	return ctx.Err()
+}
+
+// CheckMachines looks at the machines once, and records what has changed. It updates known, which is empty at the
+// start of a term. It returns false if no check is needed until there is a volume with copies.
+func (t Task) CheckMachines(ctx context.Context, term leader.Term, known Signs) bool {
+	tx := t.Store.Read()
+	advance := &commandpb.CopiesAdvance{}
+	if tx.HasCopies() {
+		t.look(ctx, tx, known)
+		advance = judge(tx.Machines(), known, t.isBooting(tx), t.Now())
+	} else {
+		clear(known)
+	}
+	if !isNews(tx.Machines(), advance) || ctx.Err() != nil {
+		return tx.HasCopies()
+	}
+	t.record(ctx, term, advance)
+	return true
 }
 
 func (t Task) awaitVolumes(ctx context.Context) {
@@ -72,9 +84,8 @@ func (t Task) record(ctx context.Context, term leader.Term, advance *commandpb.C
 	}
 }
 
-// look updates the signs of life of all machines, by the IDs of their tokens. A machine that is set up again has
-// another token, and so does not inherit the silence of its predecessor.
-func (t Task) look(ctx context.Context, tx *state.Tx, known map[string]*signs) {
+// look updates the signs of life of all machines.
+func (t Task) look(ctx context.Context, tx *state.Tx, known Signs) {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var answers task.WaitGroup
@@ -122,9 +133,7 @@ func (t Task) isBooting(tx *state.Tx) bool {
 }
 
 // judge returns the command that records which machines are down and which are lost.
-func judge(
-	machines []*machinepb.Machine, known map[string]*signs, isBooting bool, now time.Time,
-) *commandpb.CopiesAdvance {
+func judge(machines []*machinepb.Machine, known Signs, isBooting bool, now time.Time) *commandpb.CopiesAdvance {
 	advance := &commandpb.CopiesAdvance{}
 	for _, m := range machines {
 		s := known[m.GetTokenId()]

@@ -64,7 +64,7 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 			_ = watch.Wait(ctx) // The loop checks ctx.
 			continue
 		}
-		err := t.round(ctx, term, tx)
+		err := t.Round(ctx, term, tx)
 		pause := busyPoll
 		if err != nil && ctx.Err() == nil && !errs.Is(err, errs.StaleAttempt) {
 			t.Logger.Warn("cannot look after the machines, retrying", "error", err)
@@ -83,8 +83,8 @@ func isBusy(drain *machinepb.Drain) bool {
 	return drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_DRAINED
 }
 
-// round takes the steps that are due for all machines.
-func (t Task) round(ctx context.Context, term leader.Term, tx *state.Tx) error {
+// Round takes the steps that are due for all machines.
+func (t Task) Round(ctx context.Context, term leader.Term, tx *state.Tx) error {
 	var failures []error
 	var inUse []string // the IDs of the jobs that are still wanted
 	for _, m := range tx.Machines() {

@@ -44,7 +44,7 @@ func newCluster(t *testing.T) cluster {
 func (c cluster) round() {
 	c.Helper()
 	task := Task{Store: c.Store, Waiting: func(*state.Tx, *jobpb.Job) string { return "" }, Now: time.Now, Logger: hclog.NewNullLogger()}
-	must.NoError(c.T, task.round(c.Context(), c.Leader(), c.Store.Read()))
+	must.NoError(c.T, task.Round(c.Context(), c.Leader(), c.Store.Read()))
 }
 
 func (c cluster) drain() {

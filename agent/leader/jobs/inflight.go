@@ -15,10 +15,10 @@ import (
 	"waypoint/internal/token"
 )
 
-// assignment is a job and the runner that it goes to.
-type assignment struct {
-	job    *jobpb.Job
-	runner string
+// Assignment is a job and the runner that it goes to.
+type Assignment struct {
+	Job      *jobpb.Job
+	RunnerID string
 }
 
 // inflight tracks the commands about jobs that have not been answered yet. It allows at most
@@ -31,7 +31,7 @@ type inflight struct {
 	tasks  sync.WaitGroup
 
 	mu    sync.Mutex
-	byJob map[string]assignment // by job ID; the zero value stands for a command that is not an assignment
+	byJob map[string]Assignment // by job ID; the zero value stands for a command that is not an assignment
 }
 
 func newInflight(term leader.Term, sealer Sealer, logger hclog.Logger) *inflight {
@@ -40,17 +40,17 @@ func newInflight(term leader.Term, sealer Sealer, logger hclog.Logger) *inflight
 		sealer: sealer,
 		logger: logger,
 		done:   make(chan struct{}, 1),
-		byJob:  map[string]assignment{},
+		byJob:  map[string]Assignment{},
 	}
 }
 
 // assignments returns the jobs that are being assigned, by id.
-func (f *inflight) assignments() map[string]assignment {
+func (f *inflight) assignments() map[string]Assignment {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	assignments := make(map[string]assignment, len(f.byJob))
+	assignments := make(map[string]Assignment, len(f.byJob))
 	for id, a := range f.byJob {
-		if a.job != nil {
+		if a.Job != nil {
 			assignments[id] = a
 		}
 	}
@@ -58,24 +58,24 @@ func (f *inflight) assignments() map[string]assignment {
 }
 
 // assign assigns a job to a runner, with a credential for this attempt.
-func (f *inflight) assign(ctx context.Context, a assignment) {
+func (f *inflight) assign(ctx context.Context, a Assignment) {
 	secret := token.New()
-	sealed, err := f.sealer.Seal(secret[:], state.JobCredentialAAD(a.job.GetId()), "")
+	sealed, err := f.sealer.Seal(secret[:], state.JobCredentialAAD(a.Job.GetId()), "")
 	if err != nil {
-		f.logger.Error("cannot encrypt the credential of a job", "job", a.job.GetId(), "error", err)
+		f.logger.Error("cannot encrypt the credential of a job", "job", a.Job.GetId(), "error", err)
 		return
 	}
 	assign := &commandpb.JobAssign{
-		Id:         a.job.GetId(),
-		RunnerId:   a.runner,
+		Id:         a.Job.GetId(),
+		RunnerId:   a.RunnerID,
 		Credential: &jobpb.Credential{SecretHash: secret.Hash(), SealedSecret: sealed},
 	}
-	f.start(ctx, a.job.GetId(), a, &commandpb.Command{Kind: &commandpb.Command_JobAssign{JobAssign: assign}})
+	f.start(ctx, a.Job.GetId(), a, &commandpb.Command{Kind: &commandpb.Command_JobAssign{JobAssign: assign}})
 }
 
 // start sends a command about a job in the background. It sends nothing and returns false while a
 // command about the same job, or too many other commands, are unanswered.
-func (f *inflight) start(ctx context.Context, job string, a assignment, cmd *commandpb.Command) bool {
+func (f *inflight) start(ctx context.Context, job string, a Assignment, cmd *commandpb.Command) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, busy := f.byJob[job]; busy || len(f.byJob) >= maxInflight {

@@ -80,13 +80,16 @@ func New(config Config) *Jobs {
 // Run works as the leader until ctx ends. It is called once per term, never
 // twice at a time.
 func (j *Jobs) Run(ctx context.Context, term leader.Term) error {
-	j.leases.start()
+	j.BeginTerm()
 	defer j.leases.stop()
 	return task.Run(ctx,
 		func(ctx context.Context) error { return j.match(ctx, term) },
 		func(ctx context.Context) error { return j.prune(ctx, term) },
 	)
 }
+
+// BeginTerm forgets all leases, and lets Plan and Renew grant new ones. Run calls it.
+func (j *Jobs) BeginTerm() { j.leases.start() }
 
 // Renew renews the leases of attempts that are still current, and reports for each renewal
 // whether it was granted. It returns nil, which says nothing about any attempt, if this
@@ -109,26 +112,12 @@ func (j *Jobs) match(ctx context.Context, term leader.Term) error {
 		assigning := commands.assignments()
 		watch := state.NewWatchSet()
 		watch.Also(commands.done)
-		tx := j.config.Store.Read().Watch(watch)
-
-		running := tx.Jobs(inState(jobpb.State_STATE_RUNNING))
-		nextExpiry := j.leases.sync(tx, running, time.Now())
-		for _, end := range j.leases.expired(tx, time.Now()) {
+		expired, selected, wait := j.Plan(j.config.Store.Read().Watch(watch), assigning)
+		for _, end := range expired {
 			j.expire(ctx, commands, end)
 		}
-
-		free := freeSlots(tx, running, assigning)
-		free.silent = j.leases.silentRunners(tx)
-		for _, a := range assignWithoutSlots(free, assigning) {
+		for _, a := range selected {
 			commands.assign(ctx, a)
-		}
-		for _, a := range assign(tx.QueuedJobs(), free, newOperations(running, assigning), assigning) {
-			commands.assign(ctx, a)
-		}
-
-		wait := maxWait
-		if nextExpiry > 0 {
-			wait = min(wait, nextExpiry)
 		}
 		watch.WaitTimeout(ctx, wait)
 		if err := ctx.Err(); err != nil {
@@ -137,11 +126,25 @@ func (j *Jobs) match(ctx context.Context, term leader.Term) error {
 	}
 }
 
+// Plan returns the attempts whose leases have expired, the jobs that can be assigned now, and how long nothing else
+// will be due unless the state changes. Assigning has the unanswered assignments, by job ID.
+func (j *Jobs) Plan(tx *state.Tx, assigning map[string]Assignment) ([]*commandpb.JobExpire, []Assignment, time.Duration) {
+	running := tx.Jobs(inState(jobpb.State_STATE_RUNNING))
+	nextExpiry := j.leases.sync(tx, running, time.Now())
+	expired := j.leases.expired(tx, time.Now())
+
+	free := freeSlots(tx, running, assigning)
+	free.silent = j.leases.silentRunners(tx)
+	selected := assignWithoutSlots(free, assigning)
+	selected = append(selected, assign(tx.QueuedJobs(), free, newOperations(running, assigning), assigning)...)
+	return expired, selected, min(cmp.Or(nextExpiry, maxWait), maxWait)
+}
+
 // expire ends an attempt whose lease has expired.
 func (j *Jobs) expire(ctx context.Context, commands *inflight, end *commandpb.JobExpire) {
 	fence := end.GetFence()
 	cmd := &commandpb.Command{Kind: &commandpb.Command_JobExpire{JobExpire: end}}
-	if commands.start(ctx, fence.GetJobId(), assignment{}, cmd) {
+	if commands.start(ctx, fence.GetJobId(), Assignment{}, cmd) {
 		j.config.Logger.Warn("lease expired",
 			"job", fence.GetJobId(), "attempt", fence.GetAttempt(), "reason", end.GetReason())
 	}

@@ -3,6 +3,8 @@ package jobs
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -100,7 +102,8 @@ func (l *leases) sync(tx *state.Tx, running []*jobpb.Job, now time.Time) time.Du
 func (l *leases) expired(tx *state.Tx, now time.Time) (ends []*commandpb.JobExpire) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for id, held := range l.byJob {
+	for _, id := range slices.Sorted(maps.Keys(l.byJob)) {
+		held := l.byJob[id]
 		if !held.expired && now.Before(held.expires) {
 			continue
 		}

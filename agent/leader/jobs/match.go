@@ -26,16 +26,16 @@ type capacity struct {
 }
 
 // freeSlots subtracts from the runners' slots the jobs that run and the jobs that are being assigned.
-func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]assignment) capacity {
+func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]Assignment) capacity {
 	busy := make(map[string]int)
 	for _, job := range running {
-		if assigning[job.GetId()].job == nil && job.GetSpec().OccupiesSlot() {
+		if assigning[job.GetId()].Job == nil && job.GetSpec().OccupiesSlot() {
 			busy[job.GetRunnerId()]++
 		}
 	}
 	for _, a := range assigning {
-		if a.job.GetSpec().OccupiesSlot() {
-			busy[a.runner]++
+		if a.Job.GetSpec().OccupiesSlot() {
+			busy[a.RunnerID]++
 		}
 	}
 	c := capacity{tx: tx, free: make(map[string]int)}
@@ -60,20 +60,20 @@ func slots(runner *runnerpb.Runner) int { return int(max(runner.GetSlots(), 1)) 
 // exclude each other run in the order in which they were queued, except that no job
 // waits for an older job that has no free runner. The jobs of previews go last.
 func assign(
-	queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning map[string]assignment,
-) (selected []assignment) {
+	queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning map[string]Assignment,
+) (selected []Assignment) {
 	if c.total == 0 {
 		return nil
 	}
 	for job := range previewsLast(c.tx, queued) {
-		if assigning[job.GetId()].job != nil || !job.GetSpec().NeedsSlot() || c.tx.AwaitedUpdate(job.GetSpec()) != nil {
+		if assigning[job.GetId()].Job != nil || !job.GetSpec().NeedsSlot() || c.tx.AwaitedUpdate(job.GetSpec()) != nil {
 			continue
 		}
 		runner := c.best(job)
 		if runner == "" || !ops.add(job.GetSpec()) {
 			continue
 		}
-		selected = append(selected, assignment{job, runner})
+		selected = append(selected, Assignment{job, runner})
 		c.free[runner]--
 		c.total--
 		if c.total == 0 {
@@ -85,12 +85,12 @@ func assign(
 
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
 // machine or its server's is down, although it is still attached.
-func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected []assignment) {
+func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected []Assignment) {
 	if !c.tx.HasCopies() && !c.expectsParts && c.tx.Bucket() == nil && !slices.ContainsFunc(c.tx.Projects(), hasVolumes) {
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
-		if job.GetSpec().NeedsSlot() || assigning[job.GetId()].job != nil || isBlocked(c.tx, job) {
+		if job.GetSpec().NeedsSlot() || assigning[job.GetId()].Job != nil || isBlocked(c.tx, job) {
 			continue
 		}
 		able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
@@ -99,7 +99,7 @@ func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected [
 		isWilling := func(r *runnerpb.Runner) bool { return !c.silent[r.GetId()] && !c.tx.Drained(r.GetHost()) }
 		if len(able) > 0 {
 			first := max(slices.IndexFunc(able, isWilling), 0)
-			selected = append(selected, assignment{job, able[first].GetId()})
+			selected = append(selected, Assignment{job, able[first].GetId()})
 		}
 	}
 	return selected

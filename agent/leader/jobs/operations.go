@@ -17,13 +17,13 @@ type scope struct {
 
 // newOperations returns the apps of the running jobs and of those that are being
 // assigned.
-func newOperations(running []*jobpb.Job, assigning map[string]assignment) operations {
+func newOperations(running []*jobpb.Job, assigning map[string]Assignment) operations {
 	ops := operations{}
 	for _, job := range running {
 		ops.add(job.GetSpec())
 	}
 	for _, a := range assigning {
-		ops.add(a.job.GetSpec())
+		ops.add(a.Job.GetSpec())
 	}
 	return ops
 }

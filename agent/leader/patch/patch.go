@@ -37,13 +37,18 @@ const (
 
 // Run works as the leader until ctx ends.
 func (t Task) Run(ctx context.Context, term leader.Term) error {
-	return t.Loop.Run(ctx, term, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
+	return t.Loop.Run(ctx, term, t.Plan(ctx))
+}
+
+// Plan returns the plan of the task. Its trials end with ctx.
+func (t Task) Plan(ctx context.Context) leader.Plan {
+	return func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 		if !tx.PatchRound().Runs() {
 			return startInWindow(tx, now), windowPoll
 		}
 		// A step reads much of the state, so it does not follow each change.
 		return t.advance(ctx, t.Loop.Store.Read(), now), roundPoll
-	})
+	}
 }
 
 // startInWindow returns the command that starts a round, if the window is open and has had none.
