@@ -28,7 +28,7 @@ FAULTS ?=
 
 # The suites run whole servers, engines or browsers, most of them as root; the long ones come first.
 # All other packages have unit tests.
-suites := test/e2e runner/plugin/docker test/machines test/data test/ui test/cluster test/hostile test/entrypoint test/lock test/dumps runner/images test/released runner/plugin/pack runner/plugin/sandbox machine/guard machine/disk machine/pause machine/builds test/dockerd test/install
+suites := test/e2e runner/plugin/docker test/machines test/restore test/data test/ui test/cluster test/hostile test/entrypoint test/lock test/dumps runner/images test/released runner/plugin/pack runner/plugin/sandbox machine/guard machine/disk machine/pause machine/builds test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
