@@ -1,6 +1,12 @@
 package state
 
-import "waypoint/internal/access"
+import (
+	"iter"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/internal/access"
+)
 
 // Tx reads the state as it was at one moment. Its queries are in the files of the
 // tables that they read. What they return is shared with other readers: clone a message
@@ -19,6 +25,22 @@ type Tx struct {
 
 // Size is like Store.Size, for this view.
 func (tx *Tx) Size() int64 { return tx.contents.size }
+
+// Rows yields the rows of all tables in the order of a snapshot, without the remembered requests. It ignores the scope.
+func (tx *Tx) Rows() iter.Seq[proto.Message] {
+	return func(yield func(proto.Message) bool) {
+		for _, table := range tx.tables.inOrder() {
+			if table == tx.tables.requests {
+				continue
+			}
+			for row := range table.every(tx) {
+				if !yield(row) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // Watch returns the same view, but its queries add what they read to ws. A
 // restore also fires ws.
