@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -27,6 +28,7 @@ type goPackage struct {
 	XTestGoFiles []string
 	Imports      []string // of the package itself, not of its tests
 	Standard     bool
+	Export       string // the file with the compiled package, if the flag -export is given
 }
 
 // root is the module's root folder.
@@ -57,8 +59,10 @@ func watch(t *testing.T) {
 // compile are listed as far as they go: the compiler says what is wrong.
 func goList(t *testing.T, args ...string) []goPackage {
 	t.Helper()
-	fields := "-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,Standard"
+	fields := "-json=Dir,ImportPath,Name,GoFiles,TestGoFiles,XTestGoFiles,Imports,Standard,Export"
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-e", fields}, args...)...)
+	// The programs are built without cgo, so -export finds their packages in the build cache.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var problems bytes.Buffer
 	cmd.Stderr = &problems
 	out, err := cmd.Output()

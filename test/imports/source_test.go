@@ -30,6 +30,7 @@ func TestSource(t *testing.T) {
 	t.Run("packages have comments", func(t *testing.T) { packageComments(t, all) })
 	t.Run("exported names have comments", func(t *testing.T) { nameComments(t, all) })
 	t.Run("banned calls", func(t *testing.T) { bannedCalls(t, all) })
+	t.Run("no map order in the state machine", func(t *testing.T) { mapOrder(t, all) })
 	t.Run("size limits", func(t *testing.T) { sizeLimits(t, all) })
 	t.Run("documents name what exists", func(t *testing.T) { architectureNames(t, all) })
 }

@@ -257,3 +257,18 @@ func manyMethods() map[string]string {
 func rootContexts() []string {
 	return []string{"client.New", "runner/projectfile/compose.loadProject", "rpc/session/attach.NewLifetime", "agent/web/ui.New"}
 }
+
+// unorderedWalks are the walks over maps that the state machine may reach, and why their order has no effect on
+// results and rows. They are named by their function and their code.
+func unorderedWalks() map[string]string {
+	return map[string]string{
+		"fsm.matchesTarget: range target.GetLabels()":      "it only asks whether all labels match",
+		"fsm.shareLists: from.ProtoReflect().Range":        "it copies each field to the same field of another message",
+		"fsm.shares.sweep: range s.byOwner":                "shares are not replicated, and each is removed or kept by itself",
+		"fsm/state.WatchSet.Fired: range ws.set":           "commands do not watch, and it only asks whether any channel is closed",
+		"fsm/state.WatchSet.Wait: maps.Keys":               "commands do not watch, and it waits for any of the channels",
+		"fsm/state.requestLog.forget: range l.generations": "each generation is removed or kept by its own age",
+		"fsm/state.requestLog.freeze: range l.generations": "it copies the map to another map",
+		"fsm/state.workspaceSet.sorted: range s":           "it sorts the workspaces by their names, which are the keys",
+	}
+}
