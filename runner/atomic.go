@@ -9,6 +9,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 )
 
@@ -40,7 +41,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 		}
 	}
 	// Visitors should not have to wait for a copy that is far behind.
-	if err := o.copies(o.AppRef("")).Flush(ctx); err != nil {
+	if err := data.Copies(o.Job, o.AppRef("")).Flush(ctx); err != nil {
 		return err
 	}
 	unready, err := findUnready(ctx, o)
@@ -82,13 +83,13 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 	if err := o.Stage("stop apps", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
 		return err
 	}
-	c, err := takeCheckpoint(ctx, o)
+	c, err := data.TakeCheckpoint(ctx, o.Job)
 	if err != nil {
 		return err
 	}
 	o.attempt.update.checkpoint = c
 	err = o.Stage("copy checkpoint", "", func() (string, error) {
-		if err := awaitDurable(ctx, o, c); err != nil {
+		if err := data.AwaitDurable(ctx, o.data(), c); err != nil {
 			return "", err
 		}
 		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_CHANGE)
@@ -108,7 +109,7 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 
 // commit makes the update final, once a takeover would keep what the new versions have written.
 func commit(ctx context.Context, o *operation) error {
-	if err := o.copies(o.AppRef("")).Flush(ctx); err != nil {
+	if err := data.Copies(o.Job, o.AppRef("")).Flush(ctx); err != nil {
 		return err
 	}
 	if !o.Spec.RollsBackData() { // A rollback has replaced the databases of its checkpoint.

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/internal/task"
+	"waypoint/runner/data"
 	"waypoint/runner/plugin"
 )
 
@@ -100,7 +101,7 @@ func revertData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 	if err := o.Stage("stop new versions", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
 		return err
 	}
-	if err := returnData(ctx, o, c); err != nil {
+	if err := data.Revert(ctx, o.data(), c, o.attempt.update.id); err != nil {
 		return err
 	}
 	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_RESTART)

@@ -11,54 +11,34 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/recipepb"
-	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/data"
 )
 
-// recoveryStage restores the job's workspace from a saved checkpoint. The cluster records how far the restore has come,
-// and each attempt goes on from there.
-type recoveryStage struct {
+// backupRestore restores the job's workspace from a saved checkpoint: first its data, and then its apps.
+type backupRestore struct {
 	*operation
-	work   *workspacepb.GetWorkResponse
-	images map[string]string // the names that the checkpoint's images have now
+	restore *data.BackupRestore
 }
 
-func (s *recoveryStage) api() workspacepb.RestoreServiceClient {
-	return workspacepb.NewRestoreServiceClient(s.Conn)
-}
-
-// load reads what is left to do.
-func (s *recoveryStage) load(ctx context.Context) (err error) {
-	s.work, err = s.api().GetWork(ctx, &workspacepb.GetWorkRequest{})
-	return err
-}
-
-func (s *recoveryStage) phase() projectpb.Restore_Phase { return s.work.GetRestore().GetPhase() }
-
-func (s *recoveryStage) advance(ctx context.Context, phase projectpb.Restore_Phase) error {
-	if _, err := s.api().Advance(ctx, &workspacepb.AdvanceRequest{Phase: phase}); err != nil {
+func restoreBackup(ctx context.Context, o *operation) error {
+	s := backupRestore{operation: o, restore: &data.BackupRestore{Job: o.data()}}
+	if err := s.restore.Load(ctx); err != nil {
 		return err
 	}
-	return s.load(ctx)
-}
-
-func (s *recoveryStage) run(ctx context.Context) error {
-	if err := s.load(ctx); err != nil {
-		return err
-	}
-	if s.phase() == projectpb.Restore_PHASE_DONE {
+	if s.restore.Phase() == projectpb.Restore_PHASE_DONE {
 		s.Printf("nothing is left to restore\n")
 		return nil
 	}
 	err := s.Stage("images", "", func() (_ string, err error) {
-		s.images, err = restoreImages(ctx, s.operation, s.work.GetCheckpoint())
-		return amount.Count(len(s.images), "image"), err
+		s.restore.Images, err = data.RestoreImages(ctx, s.data(), s.restore.Work.GetCheckpoint())
+		return amount.Count(len(s.restore.Images), "image"), err
 	})
 	if err != nil {
 		return err
 	}
-	if s.phase() == projectpb.Restore_PHASE_DEPLOYING {
+	if s.restore.Phase() == projectpb.Restore_PHASE_DEPLOYING {
 		s.Printf("the data was restored earlier, and stays as it is\n")
 	} else if err := s.restoreData(ctx); err != nil {
 		return err
@@ -66,11 +46,11 @@ func (s *recoveryStage) run(ctx context.Context) error {
 	if err := s.deploy(ctx); err != nil {
 		return err
 	}
-	return s.advance(ctx, projectpb.Restore_PHASE_DONE)
+	return s.restore.Advance(ctx, projectpb.Restore_PHASE_DONE)
 }
 
 // restoreData reads all backups while the apps run. Only then does it stop the apps, and exchange their data.
-func (s *recoveryStage) restoreData(ctx context.Context) error {
+func (s backupRestore) restoreData(ctx context.Context) error {
 	workspace := workspaceStage{s.operation}
 	if err := s.checkReachesApps(ctx); err != nil {
 		return err
@@ -86,31 +66,19 @@ func (s *recoveryStage) restoreData(ctx context.Context) error {
 	if err := leftoverStage(workspace).removeStrays(ctx); err != nil {
 		return err
 	}
-	data := newRecoveryData(s)
-	if err := data.fetch(ctx); err != nil {
-		data.discard(ctx)
-		if s.phase() == projectpb.Restore_PHASE_FETCHING {
-			return fmt.Errorf("%w; the workspace keeps its apps and its data", err)
+	return s.restore.Run(ctx, func(ctx context.Context, install func(context.Context) error) error {
+		if err := workspace.awaitBackups(ctx); err != nil {
+			return err
 		}
-		return err
-	}
-	if err := s.advance(ctx, projectpb.Restore_PHASE_INCOMPLETE); err != nil {
-		return err
-	}
-	if err := workspace.awaitBackups(ctx); err != nil {
-		return err
-	}
-	if err := workspace.destroyApps(ctx); err != nil {
-		return err
-	}
-	if err := data.install(ctx); err != nil {
-		return err
-	}
-	return s.advance(ctx, projectpb.Restore_PHASE_DEPLOYING)
+		if err := workspace.destroyApps(ctx); err != nil {
+			return err
+		}
+		return install(ctx)
+	})
 }
 
 // checkReachesApps refuses to replace the data of an app that this runner cannot stop.
-func (s *recoveryStage) checkReachesApps(ctx context.Context) error {
+func (s backupRestore) checkReachesApps(ctx context.Context) error {
 	list, err := s.listDeployments(ctx, s.AppRef(""))
 	for _, d := range list {
 		if !s.deployment(d).isHere() {
@@ -123,22 +91,22 @@ func (s *recoveryStage) checkReachesApps(ctx context.Context) error {
 }
 
 // checkAppsReturn refuses to replace a workspace by a backup whose apps lack their recipes or their images.
-func (s *recoveryStage) checkAppsReturn(ctx context.Context) error {
-	if s.phase() != projectpb.Restore_PHASE_FETCHING {
+func (s backupRestore) checkAppsReturn(ctx context.Context) error {
+	if s.restore.Phase() != projectpb.Restore_PHASE_FETCHING {
 		return nil
 	}
-	recipes, missing := openRecipes(ctx, s.operation, s.work.GetCheckpoint())
+	recipes, missing := openRecipes(ctx, s.operation, s.restore.Work.GetCheckpoint())
 	for _, app := range slices.Sorted(maps.Keys(recipes)) {
 		r := recipes[app]
-		if r.GetTask() || s.images[r.GetImage()] != "" {
+		if r.GetTask() || s.restore.Images[r.GetImage()] != "" {
 			continue
 		}
-		name, err := fetchUnsavedImage(ctx, s.operation, r.Recipe)
+		name, err := data.FetchUnsavedImage(ctx, s.data(), r.Recipe)
 		if err != nil {
 			missing = errors.Join(missing, fmt.Errorf("the image of %s is not in the backup, and cannot be read: %w", app, err))
 			continue
 		}
-		s.images[r.GetImage()] = name
+		s.restore.Images[r.GetImage()] = name
 	}
 	if missing == nil || s.Spec.GetCheckpoint().GetAllowMissingApps() {
 		return nil
@@ -148,9 +116,9 @@ func (s *recoveryStage) checkAppsReturn(ctx context.Context) error {
 }
 
 // deploy starts the apps that do not serve yet, except those whose volumes are lacking.
-func (s *recoveryStage) deploy(ctx context.Context) error {
-	c, restore := s.work.GetCheckpoint(), s.work.GetRestore()
-	recipes, err := listRecipes(ctx, s.operation, c)
+func (s backupRestore) deploy(ctx context.Context) error {
+	c, restore := s.restore.Work.GetCheckpoint(), s.restore.Work.GetRestore()
+	recipes, err := data.ListRecipes(ctx, s.Job, c)
 	if err != nil {
 		return err
 	}
@@ -171,11 +139,11 @@ func (s *recoveryStage) deploy(ctx context.Context) error {
 	if err := s.destroyUnreleased(ctx, c.GetApps()); err != nil {
 		return err
 	}
-	return errors.Join(held, deployRecipes(ctx, s.operation, c, s.images))
+	return errors.Join(held, deployRecipes(ctx, s.operation, c, s.restore.Images))
 }
 
 // destroyUnreleased destroys what an interrupted job has deployed of apps that do not serve.
-func (s *recoveryStage) destroyUnreleased(ctx context.Context, apps []*checkpointpb.App) error {
+func (s backupRestore) destroyUnreleased(ctx context.Context, apps []*checkpointpb.App) error {
 	list, err := s.listDeployments(ctx, s.AppRef(""))
 	if err != nil {
 		return err

@@ -5,27 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
-	"waypoint/internal/allowance"
-	"waypoint/runner/volumes"
+	"waypoint/runner/data"
 )
-
-// copies returns the job's access to the volumes with copies in the workspace of an app.
-func (o *operation) copies(app *apppb.Ref) *volumes.Copies {
-	registration := o.Registration
-	return &volumes.Copies{
-		API:        o.copiesAPI,
-		Fence:      o.Fence,
-		Project:    app.GetProject(),
-		Workspace:  app.GetWorkspace(),
-		Since:      registration.GetPredecessor().GetInheritance().GetVolumesSince(),
-		Default:    int(registration.GetVolumeCopies()),
-		Disposable: registration.GetFork() != nil || registration.GetPreview() != nil || o.Spec.GetFork() != nil,
-		Confined:   o.AppOf(app).Forbids(allowance.Directories),
-		Output:     o.Log,
-	}
-}
 
 // keepsDirectories returns plugin.App.KeepsDirectories for the job. A project that has volumes with copies keeps them
 // if they are no longer the default.
@@ -39,7 +21,7 @@ func (p *pipeline) keepsDirectories() bool {
 type placeStage struct{ *operation }
 
 func (s placeStage) run(ctx context.Context) error {
-	return s.Stage("place", "", func() (string, error) { return s.copies(s.AppRef("")).Place(ctx, s.settled) })
+	return s.Stage("place", "", func() (string, error) { return data.Copies(s.Job, s.AppRef("")).Place(ctx, s.settled) })
 }
 
 // settled is a volumes.SettledFunc.

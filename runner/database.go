@@ -8,77 +8,16 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
-	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/runner/data"
 	"waypoint/runner/databases"
-	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
 )
 
 // databaseStage works on the databases of the job's project and workspace.
 type databaseStage struct{ *operation }
 
-func (s databaseStage) job() *databases.Job {
-	return &databases.Job{
-		Conn:           s.Conn,
-		Fence:          s.Fence,
-		Project:        s.Spec.GetProject(),
-		Workspace:      s.Spec.GetWorkspace(),
-		Forbidden:      s.Registration.GetForbidden(),
-		Offline:        s.Registration.GetOffline(),
-		Hide:           s.Log.Hide,
-		Host:           s.Host,
-		Servers:        s.attempt.runner.serverAddrs(),
-		Programs:       containers.Programs{Entrypoint: s.config.findEntrypoint, Supervisor: s.config.findSupervisor},
-		Output:         s.Log,
-		SkipStoreCheck: s.Spec.GetSkipStoreCheck(),
-		Disposable:     s.IsDisposable(),
-		PreviewLimits:  previewLimits(s.Registration),
-	}
-}
-
-// run does a job about one database.
-func (s databaseStage) run(ctx context.Context) error {
-	work := s.Spec.GetDatabase()
-	switch s.Spec.GetOperation() {
-	case jobpb.Operation_OPERATION_DATABASE_DESTROY:
-		return s.Stage("destroy", work.GetName(), func() (string, error) {
-			return s.job().Destroy(ctx, work.GetName(), work.GetForce())
-		})
-	case jobpb.Operation_OPERATION_DATABASE_REPLACE:
-		return s.Stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
-	case jobpb.Operation_OPERATION_DATABASE_UPGRADE:
-		return s.upgrade(ctx, work)
-	case jobpb.Operation_OPERATION_DATABASE_REPAIR:
-		return s.Stage("repair", work.GetName(), func() (string, error) {
-			return s.job().Repair(ctx, work.GetName(), work.GetForce())
-		})
-	}
-	return s.Stage("restore", work.GetAs(), func() (string, error) {
-		status, err := s.job().Restore(ctx, work)
-		return status.GetSummary(), err
-	})
-}
-
-// upgrade takes a database to a newer major version, or settles an upgrade whose job has ended early.
-func (s databaseStage) upgrade(ctx context.Context, work *jobpb.DatabaseWork) error {
-	u := &databases.Upgrade{Job: s.job(), Name: work.GetName(), Image: work.GetImage()}
-	step := func(name string, do func(context.Context) (string, error)) error {
-		return s.Stage(name, work.GetName(), func() (string, error) { return do(ctx) })
-	}
-	if s.Spec.GetLost() != nil {
-		return step("settle", u.Settle)
-	}
-	err := step("prepare", u.Prepare)
-	if err == nil {
-		err = step("copy", u.Copy)
-	}
-	if err != nil {
-		u.Discard(ctx)
-		return fmt.Errorf("%w; the database stays as it was", err)
-	}
-	return step("replace", u.Switch)
-}
+func (s databaseStage) job() *databases.Job { return data.Databases(s.data()) }
 
 // provide makes the databases what the project file says, and tells the file's apps how to reach them.
 func (s databaseStage) provide(ctx context.Context, p *pipeline) error {

@@ -14,6 +14,7 @@ import (
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/protocol"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
@@ -36,7 +37,7 @@ func (d deployment) describe() *plugin.Deployment {
 		ID:       d.row.GetId(),
 		Sequence: d.row.GetSequence(),
 		Data:     d.row.GetData(),
-		Copies:   d.copies(d.row.GetApp()),
+		Copies:   data.Copies(d.Job, d.row.GetApp()),
 	}
 }
 

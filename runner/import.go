@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/runner/data"
 	"waypoint/runner/engine"
 	"waypoint/runner/images"
 	"waypoint/runner/plugin"
@@ -23,7 +24,7 @@ func createVolumes(ctx context.Context, o *operation) error {
 		}
 	}
 	for _, name := range o.Spec.GetNewVolumes() {
-		err := o.Stage("volume "+name, "", func() (string, error) { return o.copies(o.AppRef("")).Ensure(ctx, name) })
+		err := o.Stage("volume "+name, "", func() (string, error) { return data.Copies(o.Job, o.AppRef("")).Ensure(ctx, name) })
 		if err != nil {
 			return err
 		}

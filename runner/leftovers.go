@@ -9,6 +9,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
+	"waypoint/runner/data"
 	"waypoint/runner/engine"
 	"waypoint/runner/job"
 	"waypoint/runner/leftovers"
@@ -43,7 +44,7 @@ func (s leftoverStage) run(ctx context.Context) error {
 	if s.Spec.GetForce() {
 		err = workspaceStage(s).abandon(ctx) // The records of volumes cannot end before those of their deployments.
 	} else {
-		err = s.copies(s.AppRef("")).AwaitDeletion(ctx)
+		err = data.Copies(s.Job, s.AppRef("")).AwaitDeletion(ctx)
 	}
 	if err != nil {
 		return err

@@ -6,11 +6,12 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
-	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
 	"waypoint/api/projectpb"
+	"waypoint/runner/data"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
@@ -30,7 +31,6 @@ type operation struct {
 	deployments deploymentpb.DeploymentServiceClient
 	jobs        jobpb.JobServiceClient
 	logs        logspb.LogsClient
-	copiesAPI   copiespb.CopiesServiceClient
 }
 
 func newOperation(a *attempt) *operation {
@@ -53,7 +53,6 @@ func newOperation(a *attempt) *operation {
 		deployments: deploymentpb.NewDeploymentServiceClient(conn),
 		jobs:        jobpb.NewJobServiceClient(conn),
 		logs:        logspb.NewLogsClient(conn),
-		copiesAPI:   copiespb.NewCopiesServiceClient(conn),
 	}
 	credentials := a.assign.GetGit().GetCredentials()
 	o.Log.Hide(a.assign.GetToken(), credentials.GetPassword(), credentials.GetSshKey())
@@ -86,9 +85,12 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_REVERT:
 		return runRevert(ctx, o)
 	case jobpb.Operation_OPERATION_WORKSPACE_PART:
-		return partStage{o}.run(ctx)
+		if o.Spec.GetVolume() == "" {
+			return leftoverStage{o}.runPart(ctx)
+		}
+		return data.RunPart(ctx, o.data())
 	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
-		return saveStage{o}.run(ctx)
+		return data.BackUp(ctx, o.data())
 	case jobpb.Operation_OPERATION_OUTDATED:
 		return newImageCheck(o).run(ctx)
 	case jobpb.Operation_OPERATION_UPDATE:
@@ -100,7 +102,7 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
 		return workspaceStage{o}.destroy(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_RESTORE:
-		return (&recoveryStage{operation: o}).run(ctx)
+		return restoreBackup(ctx, o)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_VOLUME_CREATE:
@@ -111,12 +113,22 @@ func (o *operation) run(ctx context.Context) error {
 		return placeStage{o}.run(ctx)
 	}
 	if o.Spec.AboutDatabase() {
-		return databaseStage{o}.run(ctx)
+		return data.RunDatabaseJob(ctx, o.data())
 	}
 	if o.Spec.AboutVolume() {
-		return volumeStage{o}.run(ctx)
+		return data.RunVolumeJob(ctx, o.data())
 	}
 	return (&pipeline{operation: o}).run(ctx)
+}
+
+// data describes the job to package data.
+func (o *operation) data() data.Job {
+	return data.Job{
+		Job:           o.Job,
+		Servers:       o.attempt.runner.serverAddrs(),
+		Programs:      containers.Programs{Entrypoint: o.config.findEntrypoint, Supervisor: o.config.findSupervisor},
+		PreviewLimits: previewLimits(o.Registration),
+	}
 }
 
 // getDeployment returns a deployment by its ID.

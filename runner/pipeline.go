@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
 	"waypoint/runner/confine"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/sandbox"
@@ -149,7 +150,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if err := p.chooseBackupKeys(ctx, apps); err != nil {
 		return err
 	}
-	if err := (saveStage{p.operation}).leaveOut(ctx, p.project.Volumes); err != nil {
+	if err := data.LeaveOut(ctx, p.data(), p.project.Volumes); err != nil {
 		return err
 	}
 	if err := (leftoverStage{p.operation}).removeStrays(ctx); err != nil {
@@ -263,7 +264,7 @@ func (p *pipeline) register(ctx context.Context) error {
 		recordsVolumes = answer.GetRecordsVolumes()
 	}
 	predecessor := registration.GetPredecessor()
-	copies := p.copies(p.AppRef(""))
+	copies := data.Copies(p.Job, p.AppRef(""))
 	copies.Blocks = p.project.Volumes
 	if slices.ContainsFunc(p.project.Names(), p.replay.isConfined) {
 		copies.Confined = slices.Contains(allowance.Forbidden(registration.GetAllowances()), allowance.Directories)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,6 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
 	"waypoint/errs"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/recipe"
@@ -64,29 +63,10 @@ func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin
 	return err
 }
 
-// listRecipes returns the recipes of a checkpoint's apps, without their content.
-func listRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) ([]*recipepb.Recipe, error) {
-	answer, err := recipeAPI(o).List(ctx, &recipepb.ListRequest{CheckpointId: c.GetId()})
-	if err != nil {
-		return nil, fmt.Errorf("list the recipes: %w", err)
-	}
-	return answer.GetRecipes(), nil
-}
-
-func openRecipe(ctx context.Context, o *operation, row *recipepb.Recipe) (recipe.Opened, error) {
-	answer, err := recipeAPI(o).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
-	if err != nil {
-		return recipe.Opened{}, fmt.Errorf("get the recipe: %w", err)
-	}
-	content, err := recipe.Decode(answer.GetContent())
-	o.Log.Hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
-	return recipe.Opened{Recipe: row, Content: content}, err
-}
-
 // openRecipes returns the recipes of the checkpoint that the job restores, by app. With an error, it returns those that
 // it could read. Without a checkpoint, it returns the recipes that serve.
 func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]recipe.Opened, error) {
-	rows, err := listRecipes(ctx, o, c)
+	rows, err := data.ListRecipes(ctx, o.Job, c)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +76,7 @@ func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 	for _, row := range rows {
 		app := row.GetApp().GetApp()
 		isListed[app] = true
-		r, err := openRecipe(ctx, o, row)
+		r, err := data.OpenRecipe(ctx, o.Job, row)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("app %s: %w", app, err))
 			continue

@@ -55,7 +55,7 @@ func beforeChange(ctx context.Context, p *pipeline) {
 		defer cancel()
 		_ = p.Stage("take checkpoint", "", func() (string, error) { // It returns nil.
 			request := &checkpointpb.TakeRequest{Fence: p.Fence}
-			answer, err := checkpointAPI(p.operation).Take(ctx, request, client.Waits(upCheckpointLimit))
+			answer, err := checkpointpb.NewCheckpointServiceClient(p.Conn).Take(ctx, request, client.Waits(upCheckpointLimit))
 			if err != nil {
 				p.Printf("Warning: \"waypoint rollback -data\" cannot undo this job, which has no checkpoint: %v\n", err)
 				return "going on without one", nil

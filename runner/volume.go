@@ -2,49 +2,13 @@ package runner
 
 import (
 	"context"
-	"errors"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/runner/volumes"
 	"waypoint/runner/volumes/keeper"
 )
-
-// volumeStage backs up a volume, tests its backups or restores it.
-type volumeStage struct{ *operation }
-
-func (s volumeStage) run(ctx context.Context) error {
-	verb, run := "restore", (*volumes.Job).Restore
-	switch s.Spec.GetOperation() {
-	case jobpb.Operation_OPERATION_VOLUME_BACKUP:
-		verb, run = "backup", (*volumes.Job).Backup
-	case jobpb.Operation_OPERATION_VOLUME_TEST:
-		verb, run = "test", (*volumes.Job).Test
-	}
-	name := verb + " " + s.Spec.GetVolume()
-	err := s.Stage(name, "", func() (string, error) { return run(volumeJob(s.operation, name), ctx) })
-	// The status of the volume shows the error next to the volume's name, so the stage's name is removed from it.
-	return errors.Unwrap(err)
-}
-
-// volumeJob describes the job to package volumes, which shows its progress in a stage.
-func volumeJob(o *operation, stage string) *volumes.Job {
-	return &volumes.Job{
-		Conn:       o.Conn,
-		Fence:      o.Fence,
-		Spec:       o.Spec,
-		AssignedAt: o.AssignedAt,
-		Host:       o.Host,
-		Copies:     o.copies(o.AppRef("")),
-		App:        o.AppOf(o.AppRef("")),
-		Entrypoint: o.config.findEntrypoint,
-		Output:     o.Log,
-		Hide:       o.Log.Hide,
-		Progress:   o.Progress(stage),
-	}
-}
 
 // serveBackups serves, in the background, a connection to the backups that this machine keeps for another machine.
 // The connection ends at the latest with ctx.

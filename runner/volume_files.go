@@ -3,15 +3,13 @@ package runner
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"waypoint/api/runnerpb"
 	"waypoint/client"
 	"waypoint/client/files"
 	"waypoint/errs"
-	"waypoint/runner/volumes"
+	"waypoint/runner/data"
 )
 
 const (
@@ -37,11 +35,10 @@ func passTicket(node context.Context, a *attempt, keep *runnerpb.Keep) {
 
 // serveFiles runs a job that serves the files of a volume.
 func serveFiles(ctx context.Context, o *operation) error {
-	stage := "files " + o.Spec.GetVolume()
-	return o.Stage(stage, "", func() (string, error) {
+	return o.Stage("files "+o.Spec.GetVolume(), "", func() (string, error) {
 		select {
 		case ticket := <-o.attempt.tickets:
-			return "on " + o.Host, serveUser(ctx, o, stage, ticket)
+			return "on " + o.Host, serveUser(ctx, o, ticket)
 		case <-time.After(userLimit):
 			return "", errs.New(errs.Deadline, "the command that has asked for the files has not connected")
 		case <-ctx.Done():
@@ -50,7 +47,7 @@ func serveFiles(ctx context.Context, o *operation) error {
 	})
 }
 
-func serveUser(ctx context.Context, o *operation, stage string, ticket filesTicket) error {
+func serveUser(ctx context.Context, o *operation, ticket filesTicket) error {
 	connected, disconnect := context.WithCancel(client.WithToken(ticket.node, client.TokenOf(ctx)))
 	defer disconnect()
 	user, err := files.Accept(connected, o.Conn, ticket.id)
@@ -60,11 +57,7 @@ func serveUser(ctx context.Context, o *operation, stage string, ticket filesTick
 	// A user who does not read must not keep a canceled job alive.
 	stopWatching := context.AfterFunc(ctx, func() { time.AfterFunc(farewellLimit, disconnect) })
 	defer stopWatching()
-	job := volumeJob(o, stage)
-	job.Output = io.MultiWriter(job.Output, user)
-	job.Copies.Output = job.Output
-	job.Progress = func(message string) { fmt.Fprintln(job.Output, message) }
-	err = volumes.ServeFiles(ctx, job, user)
+	err = data.ServeFiles(ctx, o.data(), user, user)
 	if err != nil && errors.Is(context.Cause(ctx), errCanceled) {
 		err = errs.New(errs.Canceled, "job %s was canceled", o.Fence.GetJobId())
 	}

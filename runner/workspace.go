@@ -12,6 +12,7 @@ import (
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 )
 
@@ -34,7 +35,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 		s.Printf("an earlier attempt has copied everything\n")
 		return nil
 	}
-	if _, err := volumeFork(s.operation, "").Sources(ctx); err != nil {
+	if err := data.CheckFork(ctx, s.data()); err != nil {
 		return err // A volume has nothing of that time, which is better said before the databases are copied.
 	}
 	if err := s.Stage("copy settings", "", func() (string, error) { return s.copySettings(ctx) }); err != nil {
@@ -43,7 +44,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 	if err := leftoverStage(s).removeStrays(ctx); err != nil {
 		return err
 	}
-	checkpoint, err := s.forkData(ctx)
+	checkpoint, err := data.Fork(ctx, s.data())
 	if err != nil {
 		return err
 	}

@@ -4,47 +4,36 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
-	"strings"
-
-	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
-	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
-	"waypoint/runner/projectfile"
 )
 
-// Recovery brings back one database of a checkpoint in the restore of a workspace. Each method can be repeated, and
-// returns a message for users.
-type Recovery struct {
+// BackupRestore is the swap that brings back one database of a checkpoint in the restore of a workspace. Its owner is that
+// restore, which several jobs may work on.
+type BackupRestore struct {
 	Job    *Job
 	Work   *workspacepb.GetWorkResponse
 	Saved  *checkpointpb.Database
 	Images map[string]string // the names that the checkpoint's images have now
 }
 
-func (r Recovery) restoreID() string { return r.Work.GetRestore().GetId() }
+func (r BackupRestore) restoreID() string { return r.Work.GetRestore().GetId() }
 
 // spareName returns the name that the restored database has while the present one still has its own.
-func (r Recovery) spareName() string { return spareName(r.Saved.GetName(), r.restoreID()) }
-
-// spareName returns a name for a database that is to replace the named one. It ends like an ID.
-func spareName(name, id string) string {
-	suffix := "-r" + strings.ToLower(id[max(0, len(id)-4):])
-	return name[:min(len(name), projectfile.MaxDatabaseName-len(suffix))] + suffix
-}
+func (r BackupRestore) spareName() string { return spareName(r.Saved.GetName(), r.restoreID()) }
 
 // Fetch makes a new database from the backups, and leaves a present database of that name as it is. A database that was
 // left out of the backups is created empty if there is none.
-func (r Recovery) Fetch(ctx context.Context) (string, error) {
+func (r BackupRestore) Fetch(ctx context.Context) (string, error) {
 	name := r.Saved.GetName()
-	t, err := r.openReady(ctx, name)
+	t, err := r.Job.openComplete(ctx, name)
 	if err != nil {
 		return "", err
 	}
@@ -57,7 +46,7 @@ func (r Recovery) Fetch(ctx context.Context) (string, error) {
 			return "", err
 		}
 		name = r.spareName()
-		if t, err = r.openReady(ctx, name); err != nil {
+		if t, err = r.Job.openComplete(ctx, name); err != nil {
 			return "", err
 		}
 	}
@@ -69,25 +58,8 @@ func (r Recovery) Fetch(ctx context.Context) (string, error) {
 	return r.finish(ctx, t)
 }
 
-// openReady returns the database with a name if it has data, and otherwise nil. It removes what an interrupted job has
-// left under that name.
-func (r Recovery) openReady(ctx context.Context, name string) (*target, error) {
-	t, err := r.Job.open(ctx, name)
-	switch {
-	case errs.Is(err, errs.NotFound):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	case t.db.GetState() == databasepb.State_STATE_READY:
-		return t, nil
-	}
-	r.Job.printf("remove %s, which an interrupted job has left", name)
-	_, err = r.Job.Destroy(ctx, name, true)
-	return nil, err
-}
-
 // prepareToReplace refuses now what Install would refuse when the apps have stopped.
-func (r Recovery) prepareToReplace(ctx context.Context, present *target) error {
+func (r BackupRestore) prepareToReplace(ctx context.Context, present *target) error {
 	spec, saved := present.db.GetSpec(), r.Saved.GetRecord().GetSpec()
 	if spec.GetEngine() != saved.GetEngine() || !sameAccount(spec, saved) {
 		return errs.New(errs.Conflict, "it now has another engine, user or database than in the backup: "+
@@ -101,59 +73,36 @@ func (r Recovery) prepareToReplace(ctx context.Context, present *target) error {
 	if !r.Work.GetRestore().GetNewest() || present.db.GetId() != r.Saved.GetRecord().GetId() {
 		return nil
 	}
-	status, err := present.Find(ctx, present.db.Name())
-	if err != nil {
-		return err
-	}
-	return present.completeArchive(ctx, status)
+	return present.completeArchive(ctx)
 }
 
-// create makes the database, and returns when its first member has all data. After a failure nothing of it is left.
-func (r Recovery) create(ctx context.Context, name string) (*target, error) {
+// create makes the database, and returns when its first member has all data.
+func (r BackupRestore) create(ctx context.Context, name string) (*target, error) {
 	spec := copySettings(r.Saved.GetRecord().GetSpec())
-	engine, err := engines.Find(spec.GetEngine())
-	if err != nil {
-		return nil, err
-	}
-	t, err := r.Job.create(ctx, name, engine)
-	if err != nil {
-		return nil, err
-	}
-	proto.Merge(t.secrets, r.Work.GetDatabaseSecrets()[r.Saved.GetName()])
-	t.db.Spec = spec
-	spec.Origin = r.origin(engine)
+	spec.Origin = r.origin()
 	spec.Replaced = r.Saved.GetRecord().IsFormer()
 	switch {
-	case t.Disposable:
+	case r.Job.Disposable:
 		makeDisposable(spec)
 	case spec.GetStore().GetGateway() || r.Work.GetTrial():
 		spec.Store = &backuppb.Store{} // The servers choose the repository.
-	case spec.Location() != "":
-		spec.Store.Path = path.Join(path.Dir(spec.GetStore().GetPath()), name+"-"+t.db.GetId())
 	}
-	wanted := 0 // as many members as this cluster has machines for
-	if spec.GetWantedMembers() == 1 {
-		wanted = 1
-	}
-	if spec.Placement, err = t.place(nil, wanted); err != nil {
-		return nil, err
-	}
-	image := cmp.Or(r.Images[spec.GetImage()], spec.GetImage())
-	if spec.Image, err = t.containers().Share(ctx, image, t.Programs.Entrypoint); err != nil {
-		return nil, err
-	}
-	if err := t.record(ctx, true); err != nil {
-		return nil, err
-	}
-	if err := t.bootstrap(ctx); err != nil {
-		t.discard(ctx)
+	t, err := r.Job.createFrom(ctx, name, origin{
+		spec:    spec,
+		secrets: r.Work.GetDatabaseSecrets()[r.Saved.GetName()],
+		image: func(ctx context.Context, t *target) (err error) {
+			spec.Image, err = t.containers().Share(ctx, cmp.Or(r.Images[spec.GetImage()], spec.GetImage()), t.Programs.Entrypoint)
+			return err
+		},
+	})
+	if err != nil {
 		return nil, fmt.Errorf("create it from %s: %w", cmp.Or(spec.GetOrigin().GetName(), "nothing"), err)
 	}
 	return t, nil
 }
 
 // origin says from where, and up to which change, the database is restored. It is nil without backups.
-func (r Recovery) origin(engine database.Engine) *databasepb.Origin {
+func (r BackupRestore) origin() *databasepb.Origin {
 	store := r.Saved.GetRepository().GetStore()
 	if store == nil {
 		return nil
@@ -161,7 +110,7 @@ func (r Recovery) origin(engine database.Engine) *databasepb.Origin {
 	origin := &databasepb.Origin{Name: store.Location(), Store: store, RestoreId: r.restoreID()}
 	switch {
 	case r.Work.GetRestore().GetNewest():
-	case engine.Traits().Snapshots: // The job that saves a checkpoint makes such a backup.
+	case engines.TraitsOf(r.Saved.GetRecord()).Snapshots: // The job that saves a checkpoint makes such a backup.
 		origin.At = r.Work.GetCheckpoint().GetSavedAt()
 	default:
 		origin.At = r.Work.GetCheckpoint().GetTakenAt()
@@ -173,7 +122,7 @@ func (r Recovery) origin(engine database.Engine) *databasepb.Origin {
 
 // finish starts the rest of a database that has its data. Unless the database has a bucket of its own, it first loses
 // the key with which it has read the backups.
-func (r Recovery) finish(ctx context.Context, t *target) (string, error) {
+func (r BackupRestore) finish(ctx context.Context, t *target) (string, error) {
 	spec := t.db.GetSpec()
 	if spec.Location() == "" || spec.GetStore().GetGateway() {
 		t.secrets.Store = nil
@@ -198,12 +147,14 @@ func (r Recovery) finish(ctx context.Context, t *target) (string, error) {
 }
 
 // Install puts the fetched database in the place of the present one, which is kept under another name. No app may run.
-// The message is "" if there was no present database.
-func (r Recovery) Install(ctx context.Context) (string, error) {
+func (r BackupRestore) Install(ctx context.Context) (string, error) {
+	if r.Saved.GetRepository() == nil {
+		return "it is not in the backup", nil
+	}
 	name := r.Saved.GetName()
 	t, err := r.Job.open(ctx, name)
 	if err != nil || t.db.IsRestoredBy(r.restoreID()) && t.db.GetRename() == nil {
-		return "", err
+		return "restored", err
 	}
 	if _, err := r.Job.Replace(ctx, &jobpb.DatabaseWork{Name: name, With: r.spareName(), Force: true}); err != nil {
 		return "", err
@@ -216,14 +167,14 @@ func (r Recovery) Install(ctx context.Context) (string, error) {
 	}
 	former, err := r.Job.findByID(ctx, t.db.GetRename().GetPartnerId())
 	if former == nil {
-		return "", err
+		return "restored", err
 	}
-	return fmt.Sprintf(`its earlier data is in the database %s, until "waypoint database destroy %[1]s"`, former.Name()), nil
+	return "its earlier data " + keptIn(former), nil
 }
 
 // restorePassword gives a database the password that its project file had at the checkpoint, and so its apps have. A
 // replacement has given it the present one.
-func (r Recovery) restorePassword(ctx context.Context, t *target) error {
+func (r BackupRestore) restorePassword(ctx context.Context, t *target) error {
 	if !t.db.GetSpec().GetLogin().GetGivenPassword() {
 		return nil
 	}
@@ -238,10 +189,13 @@ func (r Recovery) restorePassword(ctx context.Context, t *target) error {
 	return t.setPassword(ctx, status)
 }
 
-// Discard removes the database that Fetch has made beside a present one.
-func (r Recovery) Discard(ctx context.Context) {
-	t, err := r.Job.open(ctx, r.spareName())
-	if err == nil && t.db.IsRestoredBy(r.restoreID()) {
-		t.discard(ctx)
+// Discard removes the database that Fetch has made beside a present one. A workspace that cannot serve without the
+// restore keeps it for the next job.
+func (r BackupRestore) Discard(ctx context.Context) error {
+	if r.Work.GetRestore().GetPhase() != projectpb.Restore_PHASE_FETCHING {
+		return nil
 	}
+	return r.Job.destroyAll(ctx, func(db *databasepb.Database) bool {
+		return db.Name() == r.spareName() && db.GetSpec().GetOrigin().GetRestoreId() == r.restoreID()
+	})
 }

@@ -9,6 +9,7 @@ package databases
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -110,6 +111,8 @@ type target struct {
 	secrets *databasepb.Secrets
 	pool    *containers.Pool
 
+	// status is what the members reported when the job opened the database.
+	status     *databasepb.Status
 	wasRunning bool // a member was connected to a server when the job opened the database
 	hadPrimary bool // the database had a primary at that time
 	// earlierOrigin is the volume with backups that the record named at that time.
@@ -134,26 +137,55 @@ func (j *Job) open(ctx context.Context, name string) (*target, error) {
 		return nil, errs.New(errs.NotFound, "project %s has no database %s in workspace %s",
 			j.Project, name, j.Workspace)
 	}
-	t := &target{
-		Job:        j,
-		db:         status.GetDatabase(),
-		wasRunning: status.Running(),
-		hadPrimary: status.With(databasepb.Role_ROLE_PRIMARY) != nil,
-
-		earlierOrigin: status.GetDatabase().GetSpec().GetOrigin().GetVolume(),
-		earlierImage:  status.GetDatabase().GetSpec().GetBaseImage(),
-	}
-	if t.engine, err = engines.Find(t.db.GetSpec().GetEngine()); err != nil {
-		return nil, err
-	}
-	answer, err := j.api().GetSecrets(ctx, &databasepb.GetSecretsRequest{Id: t.db.GetId()})
+	answer, err := j.api().GetSecrets(ctx, &databasepb.GetSecretsRequest{Id: status.GetDatabase().GetId()})
 	if err != nil {
 		return nil, err
 	}
-	t.secrets = answer.GetSecrets()
+	return j.newTarget(ctx, status, answer.GetSecrets())
+}
+
+// openComplete returns the database with a name if it has its data, and otherwise nil. It removes what an interrupted
+// job has left under that name.
+func (j *Job) openComplete(ctx context.Context, name string) (*target, error) {
+	t, err := j.open(ctx, name)
+	switch {
+	case errs.Is(err, errs.NotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case t.db.GetState() == databasepb.State_STATE_READY:
+		return t, nil
+	}
+	j.printf("remove %s, which an interrupted job has left", name)
+	_, err = j.Destroy(ctx, name, true)
+	return nil, err
+}
+
+func (j *Job) newTarget(ctx context.Context, status *databasepb.Status, secrets *databasepb.Secrets) (*target, error) {
+	spec := status.GetDatabase().GetSpec()
+	engine, err := engines.Find(spec.GetEngine())
+	if err != nil {
+		return nil, err
+	}
+	t := &target{
+		Job:           j,
+		db:            status.GetDatabase(),
+		engine:        engine,
+		secrets:       secrets,
+		status:        status,
+		wasRunning:    status.Running(),
+		hadPrimary:    status.With(databasepb.Role_ROLE_PRIMARY) != nil,
+		earlierOrigin: spec.GetOrigin().GetVolume(),
+		earlierImage:  spec.GetBaseImage(),
+	}
 	t.hideSecrets()
 	t.pool, err = containers.FindPool(ctx)
 	return t, err
+}
+
+// primary returns the ID of the instance that was the primary when the job opened the database, or "".
+func (t *target) primary() string {
+	return t.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
 }
 
 // checkReach returns an error if the database is on a machine that this runner's engine cannot control.
@@ -254,6 +286,19 @@ func (j *Job) Destroy(ctx context.Context, name string, force bool) (string, err
 		return "destroyed", nil
 	}
 	return "destroyed, with its backups", nil
+}
+
+// destroyAll destroys the databases of the workspace that a swap has left. It goes on after a failure.
+func (j *Job) destroyAll(ctx context.Context, isLeft func(*databasepb.Database) bool) error {
+	list, err := j.list(ctx)
+	for _, status := range list {
+		if db := status.GetDatabase(); isLeft(db) {
+			j.printf("remove %s", db.Name())
+			_, failure := j.Destroy(ctx, db.Name(), true)
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
 }
 
 func (t *target) destroy(ctx context.Context) error {

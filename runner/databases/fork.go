@@ -13,95 +13,75 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/workspacepb"
 	"waypoint/database"
-	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
-	"waypoint/runner/databases/containers"
 )
 
 // Fork gives the job's workspace a copy of a database of another workspace, with one member, new passwords and no
 // backups. Without a time, the data comes from the running primary, and otherwise from the backups. A copy that an
 // earlier job has completed stays. Fork returns a message for users.
 func (j *Job) Fork(ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp) (string, error) {
-	t, source, err := j.beginCopy(ctx, from, at)
+	t, err := j.provideCopy(ctx, from, at, func(ctx context.Context, t, source *target) error {
+		if at != nil {
+			return t.bootstrap(ctx)
+		}
+		r := receiver{target: t}
+		if err := r.fill(ctx, source); err != nil {
+			return err
+		}
+		return r.serve(ctx)
+	})
 	if err != nil {
-		return "", err
-	}
-	switch {
-	case t.db.GetState() == databasepb.State_STATE_READY:
-	case at == nil:
-		err = t.receive(ctx, source)
-	default:
-		err = t.bootstrap(ctx)
-	}
-	if err != nil {
-		t.discard(ctx)
 		return "", err
 	}
 	return t.finishCopy(ctx)
 }
 
-// beginCopy records a copy that has no data yet. If an earlier job has completed one, it returns only that.
-func (j *Job) beginCopy(
+// provideCopy makes a copy whose data comes from fill, unless an earlier job has completed one.
+func (j *Job) provideCopy(
 	ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp,
-) (t *target, source original, err error) {
-	t, err = j.open(ctx, from.GetStatus().GetDatabase().Name())
-	if err == nil {
-		err = t.checkReach()
+	fill func(ctx context.Context, t, source *target) error,
+) (*target, error) {
+	name := from.GetStatus().GetDatabase().Name()
+	t, err := j.openComplete(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case errs.Is(err, errs.NotFound):
-	case err != nil:
-		return nil, source, err
-	case t.db.GetState() == databasepb.State_STATE_READY:
+	if t != nil {
 		j.printf("it was copied at %s", t.db.GetCreatedAt().AsTime().Format(time.RFC3339))
-		return t, source, nil
-	default:
-		j.printf("remove what an interrupted job has copied")
-		if err := t.destroy(ctx); err != nil {
-			return nil, source, err
-		}
+		return t, t.checkReach()
 	}
-
-	if source, err = j.openSource(ctx, from); err != nil {
-		return nil, source, err
+	source, err := j.openSource(ctx, from)
+	if err != nil {
+		return nil, err
 	}
-	if t, err = j.planCopy(ctx, source, at); err != nil {
-		return nil, source, err
+	o := source.asOrigin()
+	o.fill = func(ctx context.Context, t *target) error { return fill(ctx, t, source) }
+	makeDisposable(o.spec)
+	title := name + " in workspace " + source.db.GetApp().GetWorkspace()
+	o.spec.Origin = &databasepb.Origin{Name: title, At: at, Streamed: at == nil}
+	if at != nil {
+		o.archive = source.archiveAt(at)
+		o.isArchived = source.engine.Traits().Snapshots // A new snapshot would be too late for any time in the past.
+	} else if source.primary() == "" {
+		return nil, errs.New(errs.Unavailable, "%s cannot be copied now (%s): repeat the command when it runs",
+			title, source.status.GetSummary())
 	}
-	return t, source, t.record(ctx, true)
+	if o.archive.GetStore() == nil { // Otherwise the copy has the key of the source's bucket, until finishCopy.
+		o.secrets = nil
+	}
+	return j.createFrom(ctx, name, o)
 }
 
-// original is a database of another workspace. Of its secrets, the job has at most those of the store.
-type original struct {
-	*target
-	status *databasepb.Status
-}
-
-// primary returns the ID of the primary's instance, or "".
-func (o original) primary() string {
-	return o.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
-}
-
-func (j *Job) openSource(ctx context.Context, from *workspacepb.Source) (source original, err error) {
+// openSource returns a database of another workspace. Of its secrets, the job has at most those of the store.
+func (j *Job) openSource(ctx context.Context, from *workspacepb.Source) (*target, error) {
 	db := from.GetStatus().GetDatabase()
 	if db.GetState() != databasepb.State_STATE_READY || db.GetRename().GetPending() {
-		return source, errs.New(errs.Conflict, `it is being created or replaced: see "waypoint database status `+
+		return nil, errs.New(errs.Conflict, `it is being created or replaced: see "waypoint database status `+
 			`-workspace=%s", and repeat the command afterward`, db.GetApp().GetWorkspace())
 	}
-	source.status = from.GetStatus()
-	source.target = &target{
-		Job:        j,
-		db:         db,
-		secrets:    &databasepb.Secrets{Store: from.GetStore()},
-		wasRunning: source.status.Running(),
-	}
-	source.hideSecrets()
-	if source.engine, err = engines.Find(db.GetSpec().GetEngine()); err != nil {
-		return source, err
-	}
-	source.pool, err = containers.FindPool(ctx)
+	source, err := j.newTarget(ctx, from.GetStatus(), &databasepb.Secrets{Store: from.GetStore()})
 	if err == nil && !source.hostIsLost() {
 		err = source.checkReach()
 	}
@@ -113,47 +93,6 @@ func makeDisposable(spec *databasepb.Spec) {
 	spec.Disposable = true
 	spec.WantedMembers = new(uint32(1))
 	spec.Store = &backuppb.Store{}
-}
-
-// planCopy returns the copy of a database, with its place and its image. It is not recorded yet.
-func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Timestamp) (*target, error) {
-	t, err := j.create(ctx, source.db.Name(), source.engine)
-	if err != nil {
-		return nil, err
-	}
-	spec := copySettings(source.db.GetSpec())
-	makeDisposable(spec)
-	name := source.db.Name() + " in workspace " + source.db.GetApp().GetWorkspace()
-	spec.Origin = &databasepb.Origin{Name: name, At: at, Streamed: at == nil}
-	t.db.Spec = spec
-	if at != nil {
-		err = t.readFromBackups(ctx, source)
-	} else if source.primary() == "" {
-		err = errs.New(errs.Unavailable, "%s cannot be copied now (%s): repeat the command when it runs",
-			name, source.status.GetSummary())
-	}
-	if err != nil {
-		return nil, err
-	}
-	if spec.Placement, err = t.place(nil, 1); err != nil {
-		return nil, err
-	}
-	return t, t.inheritImage(ctx, source.target, nil)
-}
-
-// readFromBackups lets a copy read the backups of its source, until finishCopy.
-func (t *target) readFromBackups(ctx context.Context, source original) error {
-	archive := source.archiveAt(t.db.GetSpec().GetOrigin().GetAt())
-	// A new snapshot would be too late for any time in the past.
-	if archive.GetUntil() == nil && !t.engine.Traits().Snapshots {
-		if err := source.completeArchive(ctx, source.status); err != nil {
-			return err
-		}
-	}
-	if archive.GetStore() != nil {
-		t.secrets.Store = source.secrets.GetStore()
-	}
-	return t.readFrom(archive, source.target, source.status)
 }
 
 // finishCopy takes from a copy all means of reaching the backups of its source, and makes it reachable for apps.
@@ -172,15 +111,6 @@ func (t *target) finishCopy(ctx context.Context) (string, error) {
 	return status.GetSummary(), err
 }
 
-// receive is bootstrap for a copy whose data comes from the primary of its source.
-func (t *target) receive(ctx context.Context, source original) error {
-	r := receiver{target: t}
-	if err := r.fill(ctx, source); err != nil {
-		return err
-	}
-	return r.serve(ctx)
-}
-
 // receiver is a copy whose only member gets its data from the job.
 type receiver struct {
 	target   *target
@@ -189,7 +119,7 @@ type receiver struct {
 }
 
 // fill starts the member, and gives it all data of the source's primary.
-func (r *receiver) fill(ctx context.Context, source original) error {
+func (r *receiver) fill(ctx context.Context, source *target) error {
 	member := r.target.db.GetSpec().GetPlacement().GetMembers()[0]
 	r.member = member.GetName()
 	r.target.printf("start %s on %s", r.member, member.GetHost())

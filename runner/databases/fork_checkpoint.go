@@ -34,7 +34,8 @@ func (j *Job) ForkForCheckpoint(ctx context.Context, from *workspacepb.Source) (
 		message, err := j.Fork(ctx, from, nil)
 		return nil, message, err
 	}
-	t, source, err := j.beginCopy(ctx, from, nil)
+	c := &PendingCopy{}
+	t, err := j.provideCopy(ctx, from, nil, c.fill)
 	if err != nil {
 		return nil, "", err
 	}
@@ -42,19 +43,24 @@ func (j *Job) ForkForCheckpoint(ctx context.Context, from *workspacepb.Source) (
 		message, err := t.finishCopy(ctx)
 		return nil, message, err
 	}
-	changes, err := database.Prepare(ctx, func(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
-		return source.execIn(ctx, source.primary(), database.Command(database.ActionChanges), stdin, stdout, j.Output)
+	return c, "its newest changes follow after the checkpoint", nil
+}
+
+// fill lets the source keep its changes from now on, and copies its files.
+func (c *PendingCopy) fill(ctx context.Context, t, source *target) (err error) {
+	c.receiver = receiver{target: t}
+	c.sourceID = source.db.GetId()
+	c.changes, err = database.Prepare(ctx, func(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
+		return source.execIn(ctx, source.primary(), database.Command(database.ActionChanges), stdin, stdout, t.Output)
 	})
 	if err != nil {
-		t.discard(ctx)
-		return nil, "", fmt.Errorf("keep the changes in workspace %s: %w", source.db.GetApp().GetWorkspace(), err)
+		return fmt.Errorf("keep the changes in workspace %s: %w", source.db.GetApp().GetWorkspace(), err)
 	}
-	c := &PendingCopy{receiver: receiver{target: t}, sourceID: source.db.GetId(), changes: changes}
 	if err := c.receiver.fill(ctx, source); err != nil {
-		c.Close(ctx)
-		return nil, "", err
+		c.changes.Close()
+		return err
 	}
-	return c, "its newest changes follow after the checkpoint", nil
+	return nil
 }
 
 // Finish brings the copy to its position in a checkpoint, and starts it. It returns a message for users.

@@ -61,6 +61,11 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 	return status.GetSummary(), ctx.Err()
 }
 
+// keptIn ends a sentence about the data of a database that has been replaced.
+func keptIn(former *databasepb.Database) string {
+	return fmt.Sprintf(`is in the database %s, until "waypoint database destroy %[1]s"`, former.Name())
+}
+
 // isStranded reports whether the database has no primary, and has lost the machines of all but one of several members.
 // Restarting the last member does not make it a primary, so a job would wait for it until stallLimit.
 func (t *target) isStranded() bool {

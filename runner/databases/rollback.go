@@ -2,7 +2,6 @@ package databases
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,52 +17,95 @@ import (
 	"waypoint/internal/ids"
 )
 
-// wayBack takes one database back to a checkpoint of its own workspace.
-type wayBack struct {
-	job        *Job
-	checkpoint *checkpointpb.Checkpoint
-	saved      *checkpointpb.Database
-	updateID   string
+// Rollback is the swap that takes one database back to a checkpoint of its own workspace. Its owner is an atomic update,
+// and any runner can repeat it.
+//
+// If that update has taken the checkpoint, the update has failed, and its writes were confirmed to nobody. The present
+// database is then discarded, and leaves its backups to its successor. Otherwise it is kept: see StartReplaced.
+type Rollback struct {
+	Job        *Job
+	Checkpoint *checkpointpb.Checkpoint
+	Saved      *checkpointpb.Database
+	UpdateID   string // the ID of the job that begins the update
 }
 
-// Return takes a database back to a checkpoint by restore and replace, and returns a message for users. No app may run.
-// Any runner can repeat it with the same updateID, which is the ID of the job that has begun the running update.
-//
-// If that job has taken the checkpoint, the update has failed, and its writes were confirmed to nobody. The present
-// database is then destroyed, and leaves its backups to its successor. Otherwise it is kept: see StartReplaced.
-func (j *Job) Return(
-	ctx context.Context, c *checkpointpb.Checkpoint, saved *checkpointpb.Database, updateID string,
-) (string, error) {
-	if saved.GetRecord().IsFormer() {
-		return "no app uses it, so it stays as it is", nil
+func (r Rollback) undoesUpdate() bool { return r.Checkpoint.GetJobId() == r.UpdateID }
+
+// owner begins the restore IDs of all that the update makes for this database, whichever checkpoint it goes to.
+func (r Rollback) owner() string { return r.UpdateID + "/" + r.Saved.GetName() }
+
+func (r Rollback) restoreID() string { return r.owner() + "/" + r.Checkpoint.GetId() }
+
+// isInstalled reports whether the restored database has taken its place. Until its rename is complete, it may be on one
+// machine only. So an interrupted one is made anew.
+func (r Rollback) isInstalled(present *databasepb.Database) bool {
+	return present.IsRestoredBy(r.restoreID()) && !present.GetRename().GetPending()
+}
+
+// FetchesAhead reports whether Fetch does anything. The apps of a failed update do not serve, so there the work is left to
+// Install, which may find that nothing was written.
+func (r Rollback) FetchesAhead() bool { return !r.undoesUpdate() && !r.Saved.GetRecord().IsFormer() }
+
+// Fetch restores the database beside the present one.
+func (r Rollback) Fetch(ctx context.Context) (string, error) {
+	if !r.FetchesAhead() {
+		return "nothing is needed yet", nil
 	}
-	w := wayBack{job: j, checkpoint: c, saved: saved, updateID: updateID}
-	present, err := j.open(ctx, saved.GetName())
-	if err != nil {
+	isOfLostJob := func(db *databasepb.Database) bool {
+		isForIt := strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/"+r.Saved.GetName()+"/")
+		return isForIt && db.IsFormer() && db.GetRename() == nil
+	}
+	if err := r.Job.destroyAll(ctx, isOfLostJob); err != nil {
 		return "", err
 	}
-	// Until a rename is complete, a restored database may be on one machine only. So an interrupted one is made anew.
-	isDone := present.db.IsRestoredBy(w.restoreID()) && !present.db.GetRename().GetPending()
-	if !isDone && w.isUnchanged(ctx, present) {
-		return "nothing was written since the checkpoint", w.removeLeftovers(ctx)
+	_, err := r.provideSpare(ctx)
+	return "ready to take the database's place", err
+}
+
+// Install puts the restored database in the place of the present one, unless that has the data of the checkpoint.
+func (r Rollback) Install(ctx context.Context) (string, error) {
+	if r.Saved.GetRecord().IsFormer() {
+		return "no app uses it, so it stays as it is", nil
 	}
-	if !isDone {
-		if present, err = w.replace(ctx, present); err != nil {
-			return "", err
-		}
+	present, err := r.Job.open(ctx, r.Saved.GetName())
+	switch {
+	case err != nil:
+	case r.isInstalled(present.db):
+	case r.isUnchanged(ctx, present):
+		return "nothing was written since the checkpoint", nil
+	default:
+		present, err = r.replace(ctx, present)
 	}
-	if err := w.removeLeftovers(ctx); err != nil || w.undoesUpdate() {
+	if err != nil || r.undoesUpdate() {
 		return "back at the checkpoint", err
 	}
-	former, err := j.findByID(ctx, present.db.GetRename().GetPartnerId())
+	former, err := r.Job.findByID(ctx, present.db.GetRename().GetPartnerId())
 	if former == nil {
 		return "back at the checkpoint", err
 	}
-	return fmt.Sprintf(`back at the checkpoint; its later data is in the database %s, `+
-		`until "waypoint database destroy %[1]s"`, former.Name()), nil
+	return "back at the checkpoint; its later data " + keptIn(former), nil
 }
 
-// StartReplaced starts the database that Return has replaced and kept, if any. Visitors need not wait for that.
+// Discard destroys the other databases that the update has made, and the one that a failed update has written to. In
+// the middle of a replacement, those that take part in it stay for the next job.
+func (r Rollback) Discard(ctx context.Context) error {
+	status, err := r.Job.Find(ctx, r.Saved.GetName())
+	if err != nil {
+		return err
+	}
+	present := status.GetDatabase()
+	return r.Job.destroyAll(ctx, func(db *databasepb.Database) bool {
+		switch {
+		case db.Name() == r.Saved.GetName():
+			return false
+		case db.IsMadeBy(r.owner()):
+			return db.GetRename() == nil || !present.GetRename().GetPending()
+		}
+		return r.undoesUpdate() && db.GetId() == r.Saved.GetRecord().GetId() && r.isInstalled(present)
+	})
+}
+
+// StartReplaced starts the database that a Rollback has replaced and kept, if any. Visitors need not wait for that.
 func StartReplaced(ctx context.Context, j *Job, name string) error {
 	list, err := j.list(ctx)
 	former := withID(list, withName(list, name).GetDatabase().GetRename().GetPartnerId()).GetDatabase()
@@ -73,41 +115,27 @@ func StartReplaced(ctx context.Context, j *Job, name string) error {
 	return err
 }
 
-func (w wayBack) undoesUpdate() bool { return w.checkpoint.GetJobId() == w.updateID }
-
-// owner begins the restore IDs of all that the update makes for this database, whichever checkpoint it goes to.
-func (w wayBack) owner() string { return w.updateID + "/" + w.saved.GetName() }
-
-func (w wayBack) restoreID() string { return w.owner() + "/" + w.checkpoint.GetId() }
-
 // isUnchanged reports whether the primary can prove that it has the data of the checkpoint.
-func (w wayBack) isUnchanged(ctx context.Context, present *target) bool {
-	if present.db.GetId() != w.saved.GetRecord().GetId() || present.db.GetRename().GetPending() {
+func (r Rollback) isUnchanged(ctx context.Context, present *target) bool {
+	if present.db.GetId() != r.Saved.GetRecord().GetId() || present.db.GetRename().GetPending() {
 		return false
 	}
-	status, err := w.job.Find(ctx, present.db.Name())
-	if err == nil {
-		timeline := strconv.FormatUint(w.saved.GetTimeline(), 10)
-		_, err = w.job.ask(ctx, status, nil, database.ActionUnchanged, w.saved.GetLsn(), timeline)
-	}
+	timeline := strconv.FormatUint(r.Saved.GetTimeline(), 10)
+	_, err := r.Job.ask(ctx, present.status, nil, database.ActionUnchanged, r.Saved.GetLsn(), timeline)
 	return err == nil
 }
 
 // replace puts a restored database in the place of the present one, and returns it. Visitors wait, so its replicas and
 // proxies start only once, under the final name.
-func (w wayBack) replace(ctx context.Context, present *target) (*target, error) {
-	t, err := w.restore(ctx)
+func (r Rollback) replace(ctx context.Context, present *target) (*target, error) {
+	t, err := r.provideSpare(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if err := present.checkReplacement(ctx, t, true); err != nil {
-		t.discard(ctx)
-		return nil, fmt.Errorf("restore it: %w", err)
 	}
 	if err := present.recordReplacement(ctx, &jobpb.DatabaseWork{With: t.db.Name(), Force: true}); err != nil {
 		return nil, err
 	}
-	if t, err = w.job.open(ctx, w.saved.GetName()); err != nil {
+	if t, err = r.Job.open(ctx, r.Saved.GetName()); err != nil {
 		return nil, err
 	}
 	status, err := t.startRenamed(ctx)
@@ -117,113 +145,60 @@ func (w wayBack) replace(ctx context.Context, present *target) (*target, error) 
 	return t, err
 }
 
-// restore returns a database with the data of the checkpoint. It makes one unless Prefetch has done so.
-func (w wayBack) restore(ctx context.Context) (*target, error) {
-	list, err := w.job.list(ctx)
+// provideSpare returns a database with the data of the checkpoint. It makes one unless Fetch has done so.
+func (r Rollback) provideSpare(ctx context.Context) (*target, error) {
+	list, err := r.Job.list(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, status := range list {
-		if db := status.GetDatabase(); !w.undoesUpdate() && db.IsRestoredBy(w.restoreID()) && db.GetRename() == nil {
-			return w.job.open(ctx, db.Name())
+		if db := status.GetDatabase(); !r.undoesUpdate() && db.IsRestoredBy(r.restoreID()) && db.GetRename() == nil {
+			return r.Job.open(ctx, db.Name())
 		}
 	}
-	t, err := w.plan(ctx)
+	source, err := r.openSource(ctx, list)
 	if err != nil {
 		return nil, err
 	}
-	t.db.Spec.Replaced = true // No app uses it until the replacement, so updates leave it out.
-	if err := t.record(ctx, true); err != nil {
-		return nil, err
+	from := source.asOrigin()
+	from.isSuccessor = true
+	from.archive = source.db.ArchiveOf(r.Saved.GetRecord())
+	from.spec.Replaced = true // No app uses it until the replacement, so updates leave it out.
+	from.spec.Origin = &databasepb.Origin{
+		Name:      r.Saved.GetName(),
+		At:        r.Checkpoint.GetTakenAt(),
+		Lsn:       r.Saved.GetLsn(),
+		Timeline:  r.Saved.GetTimeline(),
+		RestoreId: r.restoreID(),
 	}
-	if err := t.bootstrap(ctx); err != nil {
-		t.discard(ctx)
+	if r.undoesUpdate() {
+		from.isArchived = true // Secure has completed the archive.
+		from.spec.Origin.Predecessors = inheritedArchives(source.db, r.Checkpoint, time.Now())
+	}
+	// If no member runs, it is not known which has all backups. A repetition must not always try the same one.
+	members := source.status.GetMembers()
+	rand.Shuffle(len(members), func(a, b int) { members[a], members[b] = members[b], members[a] })
+	t, err := r.Job.createFrom(ctx, spareName(r.Saved.GetName(), ids.New()), from)
+	if err != nil {
 		return nil, fmt.Errorf("restore it: %w", err)
 	}
 	return t, nil
 }
 
-// Prefetch does the slow part of Return while the apps still run: it restores the database beside the present one.
-func Prefetch(
-	ctx context.Context, j *Job, c *checkpointpb.Checkpoint, saved *checkpointpb.Database, updateID string,
-) error {
-	if err := DropPrefetched(ctx, j, saved.GetName()); err != nil { // A lost job may have left one.
-		return err
-	}
-	_, err := wayBack{job: j, checkpoint: c, saved: saved, updateID: updateID}.restore(ctx)
-	return err
-}
-
-// DropPrefetched destroys what Prefetch has made for a database, unless that has taken the database's place.
-func DropPrefetched(ctx context.Context, j *Job, name string) error {
-	list, err := j.list(ctx)
+// openSource returns the database of a list that has the backups of the checkpoint.
+func (r Rollback) openSource(ctx context.Context, list []*databasepb.Status) (*target, error) {
 	for _, status := range list {
 		db := status.GetDatabase()
-		isForIt := strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/"+name+"/")
-		if isForIt && db.IsFormer() && db.GetRename() == nil {
-			_, failure := j.Destroy(ctx, db.Name(), true)
-			err = errors.Join(err, failure)
-		}
-	}
-	return err
-}
-
-// plan returns the database to restore. It is not recorded yet.
-func (w wayBack) plan(ctx context.Context) (*target, error) {
-	source, status, err := w.openSource(ctx)
-	if err != nil {
-		return nil, err
-	}
-	t, err := source.newSibling(ctx, spareName(w.saved.GetName(), ids.New()))
-	if err != nil {
-		return nil, err
-	}
-	origin := &databasepb.Origin{
-		Name:      w.saved.GetName(),
-		At:        w.checkpoint.GetTakenAt(),
-		Lsn:       w.saved.GetLsn(),
-		Timeline:  w.saved.GetTimeline(),
-		RestoreId: w.restoreID(),
-	}
-	t.db.Spec.Origin = origin
-	archive := source.db.ArchiveOf(w.saved.GetRecord())
-	if w.undoesUpdate() { // Secure has completed the archive.
-		origin.Predecessors = inheritedArchives(source.db, w.checkpoint, time.Now())
-	} else if archive.GetUntil() == nil {
-		if err := source.completeArchive(ctx, status); err != nil {
-			return nil, err
-		}
-	}
-	// If no member runs, it is not known which has all backups. A repetition must not always try the same one.
-	members := status.GetMembers()
-	rand.Shuffle(len(members), func(a, b int) { members[a], members[b] = members[b], members[a] })
-	if err := t.readFrom(archive, source, status); err != nil {
-		return nil, err
-	}
-	if err := t.placeBeside(source); err != nil {
-		return nil, err
-	}
-	return t, t.inheritImage(ctx, source, nil)
-}
-
-// openSource returns the database that has the backups of the checkpoint.
-func (w wayBack) openSource(ctx context.Context) (*target, *databasepb.Status, error) {
-	list, err := w.job.list(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, status := range list {
-		db := status.GetDatabase()
-		isComplete := db.GetState() == databasepb.State_STATE_READY && !db.IsMadeBy(w.owner())
-		if isComplete && db.ArchiveOf(w.saved.GetRecord()) != nil {
-			source, err := w.job.open(ctx, db.Name())
+		isComplete := db.GetState() == databasepb.State_STATE_READY && !db.IsMadeBy(r.owner())
+		if isComplete && db.ArchiveOf(r.Saved.GetRecord()) != nil {
+			source, err := r.Job.open(ctx, db.Name())
 			if err != nil {
-				return nil, nil, err
+				return nil, err
 			}
-			return source, status, source.checkReach()
+			return source, source.checkReach()
 		}
 	}
-	return nil, nil, errs.New(errs.NotFound, "the database that had its backups of that time has been destroyed")
+	return nil, errs.New(errs.NotFound, "the database that had its backups of that time has been destroyed")
 }
 
 // inheritedArchives returns the repositories that the successor of a database keeps. Its history ends at a checkpoint.
@@ -233,19 +208,4 @@ func inheritedArchives(db *databasepb.Database, c *checkpointpb.Checkpoint, now 
 	})
 	list[len(list)-1].Until = c.GetTakenAt()
 	return list[max(0, len(list)-databasepb.MaxPredecessors):]
-}
-
-// removeLeftovers destroys what interrupted attempts have made, and the database that a failed update has written to.
-func (w wayBack) removeLeftovers(ctx context.Context) error {
-	list, err := w.job.list(ctx)
-	for _, status := range list {
-		db := status.GetDatabase()
-		isUndone := w.undoesUpdate() && db.GetId() == w.saved.GetRecord().GetId()
-		if db.Name() != w.saved.GetName() && (isUndone || db.IsMadeBy(w.owner())) {
-			w.job.printf("remove %s", db.Name())
-			_, failure := w.job.Destroy(ctx, db.Name(), true)
-			err = errors.Join(err, failure)
-		}
-	}
-	return err
 }

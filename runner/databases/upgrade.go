@@ -14,8 +14,8 @@ import (
 	"waypoint/internal/ids"
 )
 
-// Upgrade takes a database to a newer major version. Its steps are Prepare, Copy and Switch, each of which returns a
-// message for users. After an interruption, Settle takes their place.
+// Upgrade takes a database to a newer major version. It is a swap, between whose Fetch and Install comes Copy. After an
+// interruption, Settle takes the place of all steps.
 //
 // The servers keep clients out for as long as the job runs, and the replacement can be recorded only during that time.
 // So the copy lacks no write, and a job that ends early leaves nothing blocked.
@@ -27,8 +27,8 @@ type Upgrade struct {
 	source, successor *target
 }
 
-// Prepare starts an empty database with the new version, while the apps go on.
-func (u *Upgrade) Prepare(ctx context.Context) (_ string, err error) {
+// Fetch starts an empty database with the new version, while the apps go on.
+func (u *Upgrade) Fetch(ctx context.Context) (_ string, err error) {
 	if _, err := u.Settle(ctx); err != nil {
 		return "", err
 	}
@@ -38,33 +38,31 @@ func (u *Upgrade) Prepare(ctx context.Context) (_ string, err error) {
 	if err := u.check(ctx); err != nil {
 		return "", err
 	}
-	t, err := u.source.newSibling(ctx, spareName(u.Name, ids.New()))
-	if err != nil {
+	from := u.source.asOrigin()
+	from.spec.UpgradeOf = u.Name
+	from.isSuccessor = true
+	from.image = u.buildImage
+	if u.successor, err = u.Job.createFrom(ctx, spareName(u.Name, ids.New()), from); err != nil {
 		return "", err
 	}
+	_, err = u.successor.convergeMembers(ctx)
+	return from.spec.GetFormat(), err
+}
+
+// buildImage gives the successor an image with the new version.
+func (u *Upgrade) buildImage(ctx context.Context, t *target) error {
 	spec := t.db.GetSpec()
 	spec.BaseImage = u.Image
-	spec.UpgradeOf = u.Name
 	spec.Format = ""
-	if err := t.placeBeside(u.source); err != nil {
-		return "", err
-	}
 	t.requested = proto.CloneOf(spec) // The new version must know all parameters.
 	if err := t.provideImage(ctx, true); err != nil {
-		return "", err
+		return err
 	}
 	t.requested = nil // The dump creates the extensions, each in its schema.
 	if old := u.source.db.GetSpec().GetFormat(); !t.engine.Traits().Upgrades(old, spec.GetFormat()) {
-		_ = t.containers().Remove(ctx) // Only an image would be left.
-		return "", errs.New(errs.Conflict, "it has %s, and %s has %s: name a newer major version",
-			old, u.Image, spec.GetFormat())
+		return errs.New(errs.Conflict, "it has %s, and %s has %s: name a newer major version", old, u.Image, spec.GetFormat())
 	}
-	if err := t.record(ctx, true); err != nil {
-		return "", err
-	}
-	u.successor = t
-	_, err = t.convergeMembers(ctx)
-	return spec.GetFormat(), err
+	return nil
 }
 
 // check refuses a database of which no complete copy can be made.
@@ -75,14 +73,10 @@ func (u *Upgrade) check(ctx context.Context) error {
 	if err := u.source.checkReach(); err != nil {
 		return err
 	}
-	status, err := u.Job.Find(ctx, u.Name)
-	if err != nil {
-		return err
-	}
-	if status.GetDatabase().GetState() != databasepb.State_STATE_READY {
+	if u.source.db.GetState() != databasepb.State_STATE_READY {
 		return errs.New(errs.Conflict, `it is being created or destroyed: see "waypoint database status"`)
 	}
-	return u.Job.demand(ctx, status, database.ActionUpgrade, "check")
+	return u.Job.demand(ctx, u.source.status, database.ActionUpgrade, "check")
 }
 
 // Copy keeps all clients out of the database, and copies it.
@@ -116,31 +110,24 @@ func (u *Upgrade) Copy(ctx context.Context) (string, error) {
 	return "all databases and roles, with new statistics", err
 }
 
-// Switch puts the copy in the place of the database.
-func (u *Upgrade) Switch(ctx context.Context) (string, error) {
+// Install puts the copy in the place of the database.
+func (u *Upgrade) Install(ctx context.Context) (string, error) {
 	return u.Job.Replace(ctx, &jobpb.DatabaseWork{Name: u.Name, With: u.successor.db.Name()})
 }
 
-// Discard removes the copy after a failure of Prepare or Copy.
-func (u *Upgrade) Discard(ctx context.Context) {
-	if u.successor != nil {
-		u.successor.discard(ctx)
-	}
+// Discard removes each copy that has not taken the place of the database.
+func (u *Upgrade) Discard(ctx context.Context) error {
+	return u.Job.destroyAll(ctx, func(db *databasepb.Database) bool { return db.IsUpgradeOf(u.Name) })
 }
 
 // Settle finishes a replacement that has been recorded, and removes any copy that has not got so far.
 func (u *Upgrade) Settle(ctx context.Context) (string, error) {
+	if err := u.Discard(ctx); err != nil {
+		return "", err
+	}
 	list, err := u.Job.list(ctx)
 	if err != nil {
 		return "", err
-	}
-	for _, status := range list {
-		if db := status.GetDatabase(); db.IsUpgradeOf(u.Name) {
-			u.Job.printf("remove the unfinished copy %s", db.Name())
-			if _, err := u.Job.Destroy(ctx, db.Name(), true); err != nil {
-				return "", err
-			}
-		}
 	}
 	rename := withName(list, u.Name).GetDatabase().GetRename()
 	partner := withID(list, rename.GetPartnerId()).GetDatabase()

@@ -76,7 +76,7 @@ func (j *openJob) explainAbsence(ctx context.Context) error {
 			recorded.GetHost(), j.volume.Host)
 	}
 	records := []*volumepb.Volume{{Project: j.Spec.GetProject(), Volume: recorded}}
-	_ = Observe(ctx, j.api, j.Host, records) // The error below says more.
+	_ = Observe(ctx, j.api(), j.Host, records) // The error below says more.
 	return errs.New(errs.NotFound, "the Docker engine on %s has lost volume %s: run \"waypoint volume restore %s\"",
 		recorded.GetHost(), recorded.GetSource(), recorded.GetName())
 }
@@ -152,7 +152,7 @@ func (j *openJob) emptyFormerKeepers(ctx context.Context, current []string) (emp
 		if slices.Contains(current, host) || k.GetBackedUpAt().AsTime().After(expiredUntil) {
 			continue
 		}
-		remote := keeper.Remote{API: j.api, Host: host}
+		remote := keeper.Remote{API: j.api(), Host: host}
 		if err := remote.Delete(ctx); err != nil {
 			continue // The next backup tries again.
 		}

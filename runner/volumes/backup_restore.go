@@ -2,15 +2,12 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/api/jobpb"
-	"waypoint/api/volumepb"
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -21,169 +18,180 @@ import (
 	"waypoint/runner/volumes/restic"
 )
 
-// recovery brings back one volume of a checkpoint on this machine. The files first go into a spare volume, which no
-// app finds, so that a damaged backup changes nothing.
-type recovery struct {
-	*Job
-	work      *workspacepb.GetWorkResponse
-	saved     *checkpointpb.Volume
-	image     string
-	spare     *dockervolume.Volume
-	spareName string
+// BackupRestore is the swap that brings back a job's volume from a checkpoint on this machine, in the restore of a
+// workspace. That restore is its owner, and each step is a job of its own. The files first go into a spare volume,
+// which no app finds, so that a damaged backup changes nothing.
+type BackupRestore struct {
+	Job   *Job
+	Work  *workspacepb.GetWorkResponse
+	Image string // has restic
 }
 
-// Recover does the job's step for its volume, in the restore of a workspace. The image has restic.
-func (j *Job) Recover(ctx context.Context, work *workspacepb.GetWorkResponse, image string) (string, error) {
-	name, id := j.Spec.GetVolume(), work.GetRestore().GetId()
-	if slices.Contains(work.GetRestore().GetVolumes(), name) {
-		return "it is restored already", nil // The spare volume may be the workspace's own by now.
+func (r BackupRestore) name() string { return r.Job.Spec.GetVolume() }
+
+func (r BackupRestore) saved() *checkpointpb.Volume { return r.Work.GetCheckpoint().Volume(r.name()) }
+
+func (r BackupRestore) isRestored() bool {
+	return slices.Contains(r.Work.GetRestore().GetVolumes(), r.name())
+}
+
+func (r BackupRestore) spareName() string {
+	app := r.Job.App
+	return engine.ObjectName(app.Project, app.Workspace+"_"+r.name(), strings.ToLower(r.Work.GetRestore().GetId()))
+}
+
+// Fetch fills the spare volume with the verified files of the backup.
+func (r BackupRestore) Fetch(ctx context.Context) (string, error) {
+	return r.unlessRestored(ctx, r.fetch)
+}
+
+// Install gives the workspace the files of the spare volume, and keeps those that it has now.
+func (r BackupRestore) Install(ctx context.Context) (string, error) {
+	return r.unlessRestored(ctx, r.install)
+}
+
+// Discard removes the spare volume, unless that has become the workspace's plain volume.
+func (r BackupRestore) Discard(ctx context.Context) error {
+	if r.isRestored() && !r.Work.Volume(r.name()).GetHasCopies() {
+		return nil
 	}
-	spareName := engine.ObjectName(j.App.Project, j.App.Workspace+"_"+name, strings.ToLower(id))
-	spare, err := dockervolume.Open(ctx, j.App, spareName, j.Output)
+	spare, err := r.openSpare(ctx)
+	if err != nil {
+		return err
+	}
+	defer spare.Close()
+	return spare.Remove(ctx)
+}
+
+func (r BackupRestore) unlessRestored(
+	ctx context.Context, step func(context.Context, *dockervolume.Volume) (string, error),
+) (string, error) {
+	if r.isRestored() {
+		return "it is restored already", nil
+	}
+	spare, err := r.openSpare(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer spare.Close()
-	r := &recovery{
-		Job: j, work: work, saved: work.GetCheckpoint().Volume(name), image: image, spare: spare, spareName: spareName,
-	}
-	if work.Volume(name).GetSource() == spareName {
-		return "", errs.New(errs.Conflict, "volume %s is in use: repeat the command", spareName)
-	}
-	switch j.Spec.GetCheckpoint().GetStep() {
-	case jobpb.CheckpointWork_STEP_FETCH:
-		message, err := r.fetch(ctx)
-		if err != nil {
-			return "", errors.Join(err, spare.Remove(context.WithoutCancel(ctx)))
-		}
-		return message, nil
-	case jobpb.CheckpointWork_STEP_INSTALL:
-		return r.install(ctx)
-	}
-	return "the fetched files are removed", spare.Remove(ctx)
+	return step(ctx, spare)
 }
 
-// fetch fills the spare volume with the verified files of the backup.
-func (r *recovery) fetch(ctx context.Context) (string, error) {
-	store := r.saved.GetRepository().GetStore()
-	r.Hide(store.GetSecretAccessKey())
-	r.Hide(r.work.GetPasswords()...)
-	if err := r.spare.Remove(ctx); err != nil {
+func (r BackupRestore) openSpare(ctx context.Context) (*dockervolume.Volume, error) {
+	if r.Work.Volume(r.name()).GetSource() == r.spareName() {
+		return nil, errs.New(errs.Conflict, "volume %s is in use: repeat the command", r.spareName())
+	}
+	return dockervolume.Open(ctx, r.Job.App, r.spareName(), r.Job.Output)
+}
+
+func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume) (string, error) {
+	store := r.saved().GetRepository().GetStore()
+	r.Job.Hide(store.GetSecretAccessKey())
+	r.Job.Hide(r.Work.GetPasswords()...)
+	if err := spare.Remove(ctx); err != nil {
 		return "", err
 	}
-	toolbox, err := r.spare.AsScratch(ctx, r.image)
+	toolbox, err := spare.AsScratch(ctx, r.Image)
 	if err != nil {
 		return "", err
 	}
 	defer toolbox.Close(ctx)
-	repo := &restic.Repository{Shell: toolbox, Passwords: r.work.GetPasswords(), Cache: restoreCache, Output: r.Output}
+	repo := &restic.Repository{Shell: toolbox, Passwords: r.Work.GetPasswords(), Cache: restoreCache, Output: r.Job.Output}
 	var size uint64
 	err = inBucket(ctx, store, repo, func(ctx context.Context, repo *restic.Repository) error {
-		snapshot, err := repo.Find(ctx, r.saved.GetBackupId())
+		snapshot, err := repo.Find(ctx, r.saved().GetBackupId())
 		if err != nil {
 			return err
 		}
 		const copiesOnDisk = 1
-		size, err = repo.Restore(ctx, snapshot, dockervolume.ScratchDir, copiesOnDisk, r.startProgress("reading the backup"))
+		size, err = repo.Restore(ctx, snapshot, dockervolume.ScratchDir, copiesOnDisk, r.Job.startProgress("reading the backup"))
 		return err
 	})
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", store.Location(), err)
 	}
 	// Restic does not sync, and after a loss of power the cluster would still take the volume for restored.
-	code, err := toolbox.Run(ctx, []string{"sync"}, nil, r.Output, r.Output)
+	code, err := toolbox.Run(ctx, []string{"sync"}, nil, r.Job.Output, r.Job.Output)
 	if err == nil && code != 0 {
-		err = fmt.Errorf("sync the files on %s: exit code %d", r.spare.Host, code)
+		err = fmt.Errorf("sync the files on %s: exit code %d", spare.Host, code)
 	}
-	return fmt.Sprintf("read and verified %s on %s", amount.Bytes(size), r.spare.Host), err
+	return fmt.Sprintf("read and verified %s on %s", amount.Bytes(size), spare.Host), err
 }
 
-// install gives the workspace the files of the spare volume, and keeps those that it has now. No app may run.
-func (r *recovery) install(ctx context.Context) (string, error) {
-	name := r.saved.GetName()
-	if !r.spare.Exists {
-		return "", errs.New(errs.NotFound, "the fetched files are no longer on %s: repeat the command", r.spare.Host)
+func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) (string, error) {
+	name := r.name()
+	if !spare.Exists {
+		return "", errs.New(errs.NotFound, "the fetched files are no longer on %s: repeat the command", spare.Host)
 	}
-	message := "restored on " + r.spare.Host
-	present := r.work.Volume(name)
+	message := "restored on " + spare.Host
+	present := r.Work.Volume(name)
 	if present.GetHasCopies() {
-		if err := r.replaceFiles(ctx, present); err != nil {
-			return "", err
-		}
 		message += fmt.Sprintf(`; "waypoint volume restore -before=restore %s" returns to its earlier files`, name)
-		return message, r.spare.Remove(ctx)
+		return message, r.replaceFiles(ctx, spare, present)
 	}
 	if present != nil {
 		message += "; its earlier files are in the Docker volume " + present.GetSource()
 	}
-	hasCopies, err := r.fill(ctx)
+	hasCopies, err := r.fill(ctx, spare)
+	if err != nil || hasCopies {
+		return message, err
+	}
+	id, err := spare.Identify(ctx)
 	if err != nil {
 		return "", err
 	}
-	if hasCopies {
-		return message, r.spare.Remove(ctx)
-	}
-	id, err := r.spare.Identify(ctx)
-	if err != nil {
-		return "", err
-	}
-	plain := &deploymentpb.Volume{Name: name, Source: r.spareName, Host: r.spare.Host, Machine: r.spare.Machine, Id: id}
+	plain := &deploymentpb.Volume{Name: name, Source: r.spareName(), Host: spare.Host, Machine: spare.Machine, Id: id}
 	return message, r.record(ctx, plain)
 }
 
 // fill makes a volume with copies from the spare volume. It returns false if the volume is to be a plain one.
-func (r *recovery) fill(ctx context.Context) (bool, error) {
-	name, options := r.saved.GetName(), r.saved.GetOptions()
+func (r BackupRestore) fill(ctx context.Context, spare *dockervolume.Volume) (bool, error) {
+	name, options := r.name(), r.saved().GetOptions()
 	if options == nil {
 		return false, nil
 	}
-	r.Copies.Blocks = []projectfile.Volume{{
+	r.Job.Copies.Blocks = []projectfile.Volume{{
 		Name:         name,
 		Copies:       int(options.GetCopies()),
 		Asynchronous: options.GetAsynchronous(),
 		Shared:       options.GetShared(),
 		Size:         options.GetSizeBytes(),
 	}}
-	r.Progress("copying the files")
-	_, err := r.Copies.Fill(ctx, plugin.Volume{Name: name, Source: r.spareName, Host: r.spare.Host})
+	r.Job.Progress("copying the files")
+	_, err := r.Job.Copies.Fill(ctx, plugin.Volume{Name: name, Source: r.spareName(), Host: spare.Host})
 	isDirectory := strings.HasPrefix(name, "dir-") // Deployments look for these only among the volumes with copies.
 	if errs.Is(err, errs.Unimplemented) && !isDirectory {
-		fmt.Fprintf(r.Output, "volume %s becomes a plain volume: %v\n", name, err)
+		fmt.Fprintf(r.Job.Output, "volume %s becomes a plain volume: %v\n", name, err)
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if err := r.Copies.EndFill(ctx, name); err != nil {
+	if err := r.Job.Copies.EndFill(ctx, name); err != nil {
 		return false, err
 	}
 	return true, r.record(ctx, &deploymentpb.Volume{Name: name, HasCopies: true})
 }
 
 // replaceFiles copies the spare volume into the workspace's volume with copies.
-func (r *recovery) replaceFiles(ctx context.Context, present *deploymentpb.Volume) error {
-	volume, err := dockervolume.Open(ctx, r.App, present.GetSource(), r.Output)
+func (r BackupRestore) replaceFiles(ctx context.Context, spare *dockervolume.Volume, present *deploymentpb.Volume) error {
+	j, err := r.Job.openRecord(ctx, present)
 	if err != nil {
 		return err
 	}
-	defer volume.Close()
-	toolbox, err := r.spare.AsScratch(ctx, r.image)
-	if err != nil {
+	replacement := &replacement{job: j, files: dockervolume.Replacement{Image: r.Image}}
+	defer replacement.close(ctx)
+	if replacement.files.From, err = spare.AsScratch(ctx, r.Image); err != nil {
 		return err
 	}
-	defer toolbox.Close(ctx)
-	replacement := dockervolume.Replacement{
-		From:  toolbox,
-		Image: r.image,
-		Done:  func() error { return r.record(ctx, &deploymentpb.Volume{Name: present.GetName(), HasCopies: true}) },
-	}
+	done := func() error { return r.record(ctx, &deploymentpb.Volume{Name: present.GetName(), HasCopies: true}) }
 	// The snapshot has the ID of the restore, so that a repeated job takes no other one of half-replaced files.
-	open := &openJob{Job: r.Job, work: &volumepb.GetWorkResponse{Volume: present}, volume: volume}
-	return open.replaceCopies(ctx, replacement, r.work.GetRestore().GetId())
+	_, err = replacement.install(ctx, r.Work.GetRestore().GetId(), done)
+	return err
 }
 
 // record tells the cluster that the volume has all of its files.
-func (r *recovery) record(ctx context.Context, v *deploymentpb.Volume) error {
-	_, err := workspacepb.NewRestoreServiceClient(r.Conn).Advance(ctx, &workspacepb.AdvanceRequest{Volume: v})
+func (r BackupRestore) record(ctx context.Context, v *deploymentpb.Volume) error {
+	_, err := workspacepb.NewRestoreServiceClient(r.Job.Conn).Advance(ctx, &workspacepb.AdvanceRequest{Volume: v})
 	return err
 }

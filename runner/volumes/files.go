@@ -28,77 +28,68 @@ type filesJob struct {
 	files dockervolume.Files
 }
 
-// ServeFiles lets a user list, read, write or replace the volume's files, as the job's spec says.
+// ServeFiles lets a user list, read or write the volume's files, as the job's spec says.
 func ServeFiles(ctx context.Context, j *Job, user filetree.Conn) error {
-	work := j.Spec.GetFiles()
-	f := &filesJob{
-		job:   &openJob{Job: j, api: volumepb.NewVolumeServiceClient(j.Conn)},
-		user:  user,
-		files: dockervolume.Files{Path: work.GetPath(), Writes: work.Writes(), Entrypoint: j.Entrypoint},
-	}
-	source, err := f.source(ctx)
+	source, err := j.source(ctx)
 	if err != nil {
 		return err
 	}
+	f := &filesJob{user: user, files: j.files()}
 	if source.TriesBackups {
-		_, err := j.run(ctx, func(open *openJob, ctx context.Context) (string, error) {
-			f.job = open
-			return "", f.serveBackup(ctx, source)
-		})
-		return err
+		f.job, err = j.open(ctx)
+	} else {
+		f.job, err = j.openRecord(ctx, source.GetVolume())
 	}
-	f.job.work = &volumepb.GetWorkResponse{Volume: source.GetVolume()}
-	f.job.volume, err = dockervolume.Open(ctx, j.App, source.GetVolume().GetSource(), j.Output)
 	if err != nil {
 		return err
 	}
 	defer f.job.volume.Close()
 	switch {
+	case source.TriesBackups:
+		return f.serveBackup(ctx, source)
 	case f.job.hasCopies():
 		return f.serveCopies(ctx, source.Snapshot)
 	case !f.job.isHere():
 		return f.job.explainAbsence(ctx)
 	}
-	if f.access() == jobpb.FilesWork_ACCESS_REPLACE {
-		return f.replace(ctx)
-	}
 	return f.job.volume.Serve(ctx, f.files, user)
+}
+
+// files returns what the job's user may reach.
+func (j *Job) files() dockervolume.Files {
+	work := j.Spec.GetFiles()
+	return dockervolume.Files{Path: work.GetPath(), Writes: work.Writes(), Entrypoint: j.Entrypoint}
 }
 
 func (f *filesJob) access() jobpb.FilesWork_Access { return f.job.Spec.GetFiles().GetAccess() }
 
-func (f *filesJob) source(ctx context.Context) (Source, error) {
-	answer, err := f.job.api.List(ctx, &volumepb.ListRequest{App: f.job.workspace()})
+// source returns the job's volume, at the time that the user has asked for.
+func (j *Job) source(ctx context.Context) (Source, error) {
+	answer, err := j.api().List(ctx, &volumepb.ListRequest{App: j.workspace()})
 	if err != nil {
 		return Source{}, err
 	}
-	name := f.job.Spec.GetVolume()
+	name := j.Spec.GetVolume()
 	i := slices.IndexFunc(answer.GetVolumes(), func(v *volumepb.Volume) bool { return v.GetVolume().GetName() == name })
 	if i < 0 {
 		return Source{}, errs.New(errs.NotFound, `there is no volume %q: see "waypoint volume list"`, name)
 	}
 	var at time.Time
-	if f.job.Spec.GetBackupAt() != nil {
-		at = f.job.Spec.GetBackupAt().AsTime()
+	if j.Spec.GetBackupAt() != nil {
+		at = j.Spec.GetBackupAt().AsTime()
 	}
 	return chooseSource(answer.GetVolumes()[i], at)
 }
 
 // serveCopies serves a snapshot of a volume with copies or, if that is nil, the present files.
 func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot) error {
-	v, err := f.job.Copies.awaitWriter(ctx, f.job.work.GetVolume().GetId(), writerLimit)
+	v, err := f.job.awaitServable(ctx)
 	if err != nil {
 		return err
-	}
-	moved := errs.New(errs.Unavailable, "volume %s has changed its writer", v.GetName())
-	if f.job.checkWriter(v) != nil {
-		return moved
 	}
 	f.files.Copies = new(describe(v))
 	instant := &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_BACKUP}
 	switch {
-	case f.access() == jobpb.FilesWork_ACCESS_REPLACE:
-		return f.replace(ctx)
 	case snapshot != nil:
 		f.job.printf("From %s.\n", describeSnapshot(snapshot))
 	case f.access() == jobpb.FilesWork_ACCESS_READ:
@@ -124,47 +115,88 @@ func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot)
 	// Another writer may have taken the snapshot, without the uploaded files.
 	now, readErr := f.job.Copies.API.Get(ctx, &copiespb.GetRequest{Id: v.GetId()})
 	if readErr == nil && now.GetVolume().GetGeneration() != v.GetGeneration() {
-		return moved
+		return errMoved(v)
 	}
 	return cmp.Or(err, readErr)
 }
 
-// replace takes the user's files while the apps run, and then swaps them in as a restore does.
-func (f *filesJob) replace(ctx context.Context) error {
-	serving, err := f.job.servingDeployments(ctx)
+// awaitServable waits until a volume with copies can be mounted. If that is on another machine, the user's command tries
+// again there.
+func (j *openJob) awaitServable(ctx context.Context) (*copiespb.Volume, error) {
+	v, err := j.Copies.awaitWriter(ctx, j.work.GetVolume().GetId(), writerLimit)
+	if err == nil && j.checkWriter(v) != nil {
+		err = errMoved(v)
+	}
+	return v, err
+}
+
+func errMoved(v *copiespb.Volume) error {
+	return errs.New(errs.Unavailable, "volume %s has changed its writer", v.GetName())
+}
+
+// Upload is the swap that replaces the files of a job's volume by those of a user.
+type Upload struct {
+	Job  *Job
+	User filetree.Conn
+
+	replacement *replacement
+	isInstalled bool
+}
+
+// Fetch takes the user's files.
+func (u *Upload) Fetch(ctx context.Context) (string, error) {
+	source, err := u.Job.source(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
-	r := dockervolume.Replacement{Entrypoint: f.job.Entrypoint, Before: beforeName(f.job), Done: func() error { return nil }}
-	for _, d := range serving {
-		r.Serving = append(r.Serving, d.GetId())
-	}
-	r.Elsewhere, err = f.job.volumesElsewhere(ctx)
+	j, err := u.Job.openRecord(ctx, source.GetVolume())
 	if err != nil {
-		return err
+		return "", err
 	}
-	if err := f.job.volume.CheckReplace(ctx, r.Serving); err != nil {
-		return err
+	u.replacement = &replacement{job: j}
+	files := j.files()
+	files.Stages = true
+	if j.hasCopies() {
+		v, err := j.awaitServable(ctx)
+		if err != nil {
+			return "", err
+		}
+		files.Copies = new(describe(v))
+	} else if !j.isHere() {
+		return "", j.explainAbsence(ctx)
 	}
-	f.files.Stages = true
-	if err := f.job.volume.Serve(ctx, f.files, f.user); err != nil {
-		return err
+	if err := u.replacement.check(ctx); err != nil {
+		return "", err
 	}
-	kept := "the Docker volume " + r.Before + " on " + f.job.volume.Host
-	if f.job.hasCopies() {
-		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, f.job.Spec.GetVolume())
-		err = f.job.replaceCopies(ctx, r, ids.New())
-	} else {
-		_, err = f.job.volume.Replace(ctx, r)
+	return "the files are uploaded", j.volume.Serve(ctx, files, u.User)
+}
+
+// Install stops the volume's apps, replaces the files, and starts the apps again.
+func (u *Upload) Install(ctx context.Context) (string, error) {
+	j := u.replacement.job
+	if _, err := u.replacement.install(ctx, ids.New(), func() error { return nil }); err != nil {
+		return "", err
 	}
-	if err != nil {
-		return err
+	u.isInstalled = true
+	kept := "the Docker volume " + u.replacement.files.Before + " on " + j.volume.Host
+	if j.hasCopies() {
+		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, j.Spec.GetVolume())
 	}
-	f.job.printf("The earlier files are in %s.\n", kept)
-	if err := f.job.volume.RemoveStaged(context.WithoutCancel(ctx)); err != nil {
-		f.job.printf("Warning: %v\n", err)
+	j.printf("The earlier files are in %s.\n", kept)
+	return "on " + j.Host, nil
+}
+
+// Discard removes the uploaded files once they are installed. Until then the repeated command goes on from them.
+func (u *Upload) Discard(ctx context.Context) (err error) {
+	if u.replacement == nil {
+		return nil
 	}
-	return nil
+	if u.isInstalled {
+		err = u.replacement.job.volume.RemoveStaged(ctx)
+	}
+	u.replacement.close(ctx)
+	u.replacement = nil
+	return err
 }
 
 // serveBackup serves the last backup up to the job's time, unless the source's snapshot is newer.

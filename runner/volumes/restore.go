@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/ids"
 	"waypoint/runner/volumes/dockervolume"
 	"waypoint/runner/volumes/restic"
 )
@@ -86,58 +86,56 @@ func errNoBackup(volume string) error {
 	return errs.New(errs.NotFound, "there is no backup yet: make one with \"waypoint volume backup %s\"", volume)
 }
 
-// restore implements Job.Restore.
-func (j *openJob) restore(ctx context.Context) (string, error) {
-	serving, err := j.servingDeployments(ctx)
+// Restore is the swap that replaces the files of a job's volume on this machine by those of a backup.
+type Restore struct {
+	Job *Job
+
+	replacement *replacement
+	backup      restic.Snapshot
+}
+
+// Fetch reads and verifies the backup.
+func (r *Restore) Fetch(ctx context.Context) (string, error) {
+	j, err := r.Job.open(ctx)
 	if err != nil {
 		return "", err
 	}
-	var servingIDs []string
-	for _, d := range serving {
-		servingIDs = append(servingIDs, d.GetId())
+	r.replacement = &replacement{job: j}
+	if j.hasCopies() && !j.work.GetVolume().Missing() {
+		if _, err := j.awaitOwn(ctx); err != nil {
+			return "", err
+		}
 	}
+	if err := r.replacement.check(ctx); err != nil {
+		return "", err
+	}
+	r.replacement.files.Image = j.image()
+	r.replacement.files.From, r.backup, err = j.fetch(ctx)
+	return "the backup is verified", err
+}
+
+// Install stops the volume's apps, replaces the files, and starts the apps again.
+func (r *Restore) Install(ctx context.Context) (string, error) {
+	j := r.replacement.job
+	snapshotID := ids.New()
+	started, err := r.replacement.install(ctx, snapshotID, func() error { return j.reportRestored(ctx) })
+	if err != nil {
+		return "", err
+	}
+	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
+	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, TimeText(r.backup.Time), age)
 	if j.hasCopies() {
-		return j.restoreCopies(ctx, servingIDs)
+		return message + "; its earlier files are in the snapshot " + snapshotID, nil
 	}
-	elsewhere, err := j.volumesElsewhere(ctx)
-	if err != nil {
-		return "", err
-	}
-	if err := j.volume.CheckReplace(ctx, servingIDs); err != nil {
-		return "", err
-	}
-	toolbox, restored, err := j.fetch(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer toolbox.Close(ctx)
-
-	j.Progress("replacing the files")
-	recorded := j.work.GetVolume()
-	before := beforeName(j)
-	started, err := j.volume.Replace(ctx, dockervolume.Replacement{
-		From:       toolbox,
-		Image:      j.image(),
-		Before:     before,
-		Serving:    servingIDs,
-		Elsewhere:  elsewhere,
-		Done:       func() error { return j.reportRestored(ctx) },
-		Entrypoint: j.Entrypoint,
-	})
-	if err != nil {
-		return "", err
-	}
-
-	age := amount.Span(j.AssignedAt.Sub(restored.Time))
-	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, TimeText(restored.Time), age)
 	if j.volume.Exists {
-		message += "; its earlier files are in the Docker volume " + before
+		message += "; its earlier files are in the Docker volume " + r.replacement.files.Before
 	}
+	recorded := j.work.GetVolume()
 	hasMoved := !j.isHere() && recorded.GetHost() != j.volume.Host
 	if hasMoved && !recorded.Missing() {
 		message += "; any newer files stay on " + recorded.GetHost()
 	}
-	for _, d := range serving {
+	for _, d := range r.replacement.serving {
 		switch {
 		case !d.GetStorage().Has(j.Spec.GetVolume()) || slices.Contains(started, d.GetId()):
 		case j.volume.OnWorker() && recorded.GetMachine() != j.volume.Machine:
@@ -151,9 +149,13 @@ func (j *openJob) restore(ctx context.Context) (string, error) {
 	return message, nil
 }
 
-// beforeName returns the name of the Docker volume that keeps the replaced files of a plain volume.
-func beforeName(j *openJob) string {
-	return j.work.GetVolume().GetSource() + "-before-" + j.AssignedAt.Format("20060102-150405")
+// Discard removes the fetched files. Those of a runner that is killed go by themselves.
+func (r *Restore) Discard(ctx context.Context) error {
+	if r.replacement != nil {
+		r.replacement.close(ctx)
+		r.replacement = nil
+	}
+	return nil
 }
 
 // reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.
@@ -173,39 +175,6 @@ func (j *openJob) reportRestored(ctx context.Context) error {
 
 // TimeText formats the time of a backup for messages.
 func TimeText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
-
-// servingDeployments returns the deployments of the workspace that should have instances.
-func (j *openJob) servingDeployments(ctx context.Context) ([]*deploymentpb.Deployment, error) {
-	deployments := deploymentpb.NewDeploymentServiceClient(j.Conn)
-	answer, err := deployments.Status(ctx, &deploymentpb.StatusRequest{App: j.workspace()})
-	if err != nil {
-		return nil, err
-	}
-	var serving []*deploymentpb.Deployment
-	for _, app := range answer.GetApps() {
-		d := app.GetDeployment()
-		if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && d.GetInstances() > 0 {
-			serving = append(serving, d)
-		}
-	}
-	return serving, nil
-}
-
-// volumesElsewhere returns the engine's names of the workspace's volumes that are missing or on other machines.
-func (j *openJob) volumesElsewhere(ctx context.Context) ([]string, error) {
-	answer, err := j.api.List(ctx, &volumepb.ListRequest{App: j.workspace()})
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, record := range answer.GetVolumes() {
-		v := record.GetVolume()
-		if v.Missing() || v.GetHost() != j.volume.Host {
-			names = append(names, v.GetSource())
-		}
-	}
-	return names, nil
-}
 
 // backupCopy is a backup in one place. Two keepers have a copy of each backup, with the same time.
 type backupCopy struct {

@@ -72,21 +72,22 @@ func (c *Copies) awaitCopy(ctx context.Context, id string, since time.Time) erro
 	return err
 }
 
-// Return is the way back for one volume.
-type Return struct {
+// Rollback is the swap that takes one volume back to a snapshot. The volume's machines have that already.
+type Rollback struct {
+	Copies     *Copies
 	Volume     *copiespb.Volume
 	SnapshotID string
 }
 
-// PlanReturn finds the snapshots to which the workspace's volumes go back for a checkpoint. A newer volume goes back to
+// PlanRollback finds the snapshots to which the workspace's volumes go back for a checkpoint. A newer volume goes back to
 // its first files, so that no later update finds what a failed one has left. The error has the kind NotFound if a
 // snapshot of the checkpoint is gone.
-func PlanReturn(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) ([]Return, error) {
+func PlanRollback(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) ([]Rollback, error) {
 	all, err := c.list(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var plan []Return
+	var plan []Rollback
 	for _, volume := range checkpoint.GetVolumes() {
 		if volume.GetId() == "" {
 			continue
@@ -95,7 +96,7 @@ func PlanReturn(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpo
 		if at < 0 || !hasSnapshot(all[at], volume.GetSnapshotId()) {
 			return nil, errSnapshotLost(volume.GetName())
 		}
-		plan = append(plan, Return{Volume: all[at], SnapshotID: volume.GetSnapshotId()})
+		plan = append(plan, Rollback{Copies: c, Volume: all[at], SnapshotID: volume.GetSnapshotId()})
 	}
 	for _, v := range all {
 		switch {
@@ -105,25 +106,34 @@ func PlanReturn(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpo
 		default:
 			fmt.Fprintf(c.Output, "Volume %s is newer than the checkpoint, and goes back to before its first use. "+
 				"Its present files become a snapshot: see \"waypoint volume snapshots %[1]s\".\n", v.GetName())
-			plan = append(plan, Return{Volume: v, SnapshotID: v.InitialSnapshot().GetId()})
+			plan = append(plan, Rollback{Copies: c, Volume: v, SnapshotID: v.InitialSnapshot().GetId()})
 		}
 	}
 	return plan, nil
 }
 
-// Run restores the snapshot, and waits until no takeover can undo that. The volume's apps must be stopped.
-func (r Return) Run(ctx context.Context, c *Copies) (err error) {
+// Fetch has nothing to do.
+func (r Rollback) Fetch(context.Context) (string, error) {
+	return "its machines have the snapshot", nil
+}
+
+// Install restores the snapshot, and waits until no takeover can undo that. The present files become a snapshot.
+func (r Rollback) Install(ctx context.Context) (_ string, err error) {
 	for range returnAttempts {
-		err = r.attempt(ctx, c)
+		err = r.attempt(ctx)
 		if !errs.Is(err, errs.Conflict) {
 			break
 		}
 	}
-	return err
+	return "volume " + r.Volume.GetName() + " has its earlier files", err
 }
 
+// Discard has nothing to do, because the snapshots that Install waits for end with the job.
+func (r Rollback) Discard(context.Context) error { return nil }
+
 // attempt returns an error of the kind Conflict if the volume has changed its writer meanwhile.
-func (r Return) attempt(ctx context.Context, c *Copies) error {
+func (r Rollback) attempt(ctx context.Context) error {
+	c := r.Copies
 	id, name := r.Volume.GetId(), r.Volume.GetName()
 	request := &copiespb.RestoreRequest{Project: c.Project, Workspace: c.Workspace, Name: name, SnapshotId: r.SnapshotID}
 	var generation uint64

@@ -2,13 +2,10 @@ package volumes
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"waypoint/api/copiespb"
 	"waypoint/errs"
-	"waypoint/internal/amount"
-	"waypoint/internal/ids"
 	"waypoint/runner/volumes/dockervolume"
 )
 
@@ -70,59 +67,4 @@ func (j *openJob) reader(ctx context.Context) (*dockervolume.Toolbox, error) {
 		return nil, err
 	}
 	return j.volume.SnapshotReader(ctx, j.image(), dir)
-}
-
-// restoreCopies is restore for a volume with copies. Serving has the IDs of the deployments that should run.
-func (j *openJob) restoreCopies(ctx context.Context, serving []string) (string, error) {
-	if !j.work.GetVolume().Missing() {
-		if _, err := j.awaitOwn(ctx); err != nil {
-			return "", err
-		}
-	}
-	if err := j.volume.CheckReplace(ctx, serving); err != nil {
-		return "", err
-	}
-	toolbox, restored, err := j.fetch(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer toolbox.Close(ctx)
-	before := ids.New()
-	replacement := dockervolume.Replacement{
-		From:    toolbox,
-		Image:   j.image(),
-		Serving: serving,
-		Done:    func() error { return j.reportRestored(ctx) },
-	}
-	if err := j.replaceCopies(ctx, replacement, before); err != nil {
-		return "", err
-	}
-	age := amount.Span(j.AssignedAt.Sub(restored.Time))
-	return fmt.Sprintf("on %s, from the backup of %s (%s old); its earlier files are in the snapshot %s",
-		j.volume.Host, TimeText(restored.Time), age, before), nil
-}
-
-// replaceCopies replaces the files of a volume with copies, and keeps the present ones in a snapshot with this ID.
-func (j *openJob) replaceCopies(ctx context.Context, r dockervolume.Replacement, snapshotID string) error {
-	v, err := j.awaitOwn(ctx)
-	if err != nil {
-		return err
-	}
-	j.Progress("replacing the files")
-	keep := func() (string, error) {
-		before := &copiespb.Snapshot{Id: snapshotID, Kind: copiespb.Snapshot_KIND_RESTORE}
-		if _, err := j.Copies.takeSnapshot(ctx, v.GetId(), before, transferLimit); err != nil {
-			return "", err
-		}
-		return j.snapshotDir(ctx) // The writer does not show a snapshot of the other kind.
-	}
-	confirm := func() error {
-		// An app must not start on files that a takeover would replace by half-restored ones.
-		_, err := j.snapshot(context.WithoutCancel(ctx), copiespb.Snapshot_KIND_BACKUP)
-		return err
-	}
-	r.Entrypoint = j.Entrypoint
-	r.Copies = &dockervolume.Copies{Volume: describe(v), Keep: keep, Confirm: confirm}
-	_, err = j.volume.Replace(ctx, r)
-	return err
 }

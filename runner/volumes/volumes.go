@@ -60,14 +60,9 @@ func (j *Job) Backup(ctx context.Context) (string, error) { return j.run(ctx, (*
 // Test restores the newest backup into a scratch volume, and checks the repository. It changes nothing.
 func (j *Job) Test(ctx context.Context) (string, error) { return j.run(ctx, (*openJob).test) }
 
-// Restore replaces the volume's files on this machine by those of a backup. The volume's apps run until the backup
-// has been fetched and verified.
-func (j *Job) Restore(ctx context.Context) (string, error) { return j.run(ctx, (*openJob).restore) }
-
 // openJob is a job that has got its work from the cluster and has opened its volume in the engine.
 type openJob struct {
 	*Job
-	api     volumepb.VolumeServiceClient
 	work    *volumepb.GetWorkResponse
 	backups *volumepb.Backups
 	volume  *dockervolume.Volume
@@ -75,27 +70,46 @@ type openJob struct {
 
 // run opens the job and calls fn with it.
 func (j *Job) run(ctx context.Context, fn func(*openJob, context.Context) (string, error)) (string, error) {
-	api := volumepb.NewVolumeServiceClient(j.Conn)
-	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: j.Spec.GetVolume()})
+	open, err := j.open(ctx)
 	if err != nil {
 		return "", err
 	}
-	backups := work.GetBackups()
-	j.Hide(backups.GetSchedule().GetStore().GetSecretAccessKey())
-	j.Hide(work.GetPasswords()...)
-
-	volume, err := dockervolume.Open(ctx, j.App, work.GetVolume().GetSource(), j.Output)
-	if err != nil {
-		return "", err
-	}
-	defer volume.Close()
-	return fn(&openJob{Job: j, api: api, work: work, backups: backups, volume: volume}, ctx)
+	defer open.volume.Close()
+	return fn(open, ctx)
 }
+
+// open opens the job's volume with its backups. The caller closes the volume.
+func (j *Job) open(ctx context.Context) (*openJob, error) {
+	work, err := j.api().GetWork(ctx, &volumepb.GetWorkRequest{Name: j.Spec.GetVolume()})
+	if err != nil {
+		return nil, err
+	}
+	j.Hide(work.GetBackups().GetSchedule().GetStore().GetSecretAccessKey())
+	j.Hide(work.GetPasswords()...)
+	open, err := j.openRecord(ctx, work.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	open.work = work
+	open.backups = work.GetBackups()
+	return open, nil
+}
+
+// openRecord is like open for any volume, without its backups.
+func (j *Job) openRecord(ctx context.Context, record *deploymentpb.Volume) (*openJob, error) {
+	volume, err := dockervolume.Open(ctx, j.App, record.GetSource(), j.Output)
+	if err != nil {
+		return nil, err
+	}
+	return &openJob{Job: j, work: &volumepb.GetWorkResponse{Volume: record}, volume: volume}, nil
+}
+
+func (j *Job) api() volumepb.VolumeServiceClient { return volumepb.NewVolumeServiceClient(j.Conn) }
 
 func (j *openJob) printf(format string, args ...any) { fmt.Fprintf(j.Output, format, args...) }
 
 // workspace selects all apps that can have the volume.
-func (j *openJob) workspace() *apppb.Ref {
+func (j *Job) workspace() *apppb.Ref {
 	return &apppb.Ref{Project: j.Spec.GetProject(), Workspace: j.Spec.GetWorkspace()}
 }
 
@@ -122,7 +136,7 @@ func (j *openJob) report(ctx context.Context, report *volumepb.ReportRequest) er
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 	report.Fence = j.Fence
-	if _, err := j.api.Report(ctx, report); err != nil {
+	if _, err := j.api().Report(ctx, report); err != nil {
 		return fmt.Errorf("record the result: %w", err)
 	}
 	return nil
@@ -153,7 +167,7 @@ func (j *openJob) withRepository(
 	if j.hasBucket() {
 		err = inBucket(ctx, j.backups.Repository(), repo, fn)
 	} else {
-		remote := keeper.Remote{API: j.api, Host: place}
+		remote := keeper.Remote{API: j.api(), Host: place}
 		err = remote.Use(ctx, func(ctx context.Context, url string) error {
 			repo.URL = url
 			return fn(ctx, repo)

@@ -127,6 +127,13 @@ func bans() []ban {
 			"all that a plugin needs is in its request",
 		},
 		{"runner/job", "runner -runner/job -runner/plugin", "what all stages share does not know what they do"},
+		{
+			"runner/data",
+			"api/deploymentpb api/updatepb runner -runner/data -runner/databases -runner/engine -runner/job -runner/plugin " +
+				"runner/plugin/docker -runner/projectfile -runner/recipe -runner/savedimage -runner/volumes",
+			"it knows no deployments: its caller stops and starts the apps, in a data.Frame",
+		},
+		{"runner/databases runner/volumes", "runner/data", "a swap does not know its driver"},
 		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
 		{"machine", "cluster -cluster/datadir database fsm rpc -rpc/names", "it reaches the cluster only as a client"},
 		{"machine -machine/admin command/daemon", "machine/admin", "only the admin's computer has the SSH keys"},
@@ -229,7 +236,6 @@ func manyMethods() map[string]string {
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",
 		"rpc/session/instance.Registry": "one mutex guards all that a node knows of its instances; each job has its own file",
-		"runner/databases.original":     "databases.target, for the database that a fork copies",
 		"runner/databases.target":       "the steps that all jobs take on one database; each kind of job has its own file",
 		"test/clitest.Fixture":          "what the tests of all commands need, with the cli.Env that it embeds",
 		"test/sessiontest.Node":         "what a node does with instances, and with their exec sessions",

@@ -1,4 +1,4 @@
-package runner
+package data
 
 import (
 	"context"
@@ -18,56 +18,56 @@ import (
 // pendingCopies are the copies of databases that wait for a checkpoint, by their names.
 type pendingCopies map[string]*databases.PendingCopy
 
-// forkData gives the job's workspace the databases and volumes of the forked workspace that it does not have yet.
+// Fork gives the job's workspace the databases and volumes of the forked workspace that it does not have yet.
 // It returns the checkpoint that it has copied, or nil if it has needed none.
-func (s workspaceStage) forkData(ctx context.Context) (*checkpointpb.Checkpoint, error) {
+func Fork(ctx context.Context, j Job) (*checkpointpb.Checkpoint, error) {
 	pending := pendingCopies{}
 	defer func() {
 		for _, c := range pending {
 			c.Close(ctx)
 		}
 	}()
-	needsCheckpoint, err := s.forkDatabases(ctx, pending)
+	needsCheckpoint, err := j.forkDatabases(ctx, pending)
 	if err != nil {
 		return nil, err
 	}
 	if !needsCheckpoint {
-		return nil, s.forkVolumes(ctx, nil)
+		return nil, j.forkVolumes(ctx, nil)
 	}
-	checkpoint, err := takeCheckpoint(ctx, s.operation)
+	checkpoint, err := TakeCheckpoint(ctx, j.Job)
 	if err != nil {
 		return nil, err
 	}
 	for _, db := range checkpoint.GetDatabases() {
 		if db.GetLsn() != "" && pending[db.GetName()] == nil {
-			s.warnOfEarlierCopy("database " + db.GetName())
+			j.warnOfEarlierCopy("database " + db.GetName())
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
-		err := s.Stage("start database", name, func() (string, error) {
+		err := j.Stage("start database", name, func() (string, error) {
 			return pending[name].Finish(ctx, checkpoint.Database(name))
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return checkpoint, s.forkVolumes(ctx, checkpoint)
+	return checkpoint, j.forkVolumes(ctx, checkpoint)
 }
 
-func (s workspaceStage) warnOfEarlierCopy(what string) {
-	s.Printf("Warning: the data is not all of one instant: an interrupted job has copied %s. "+
+func (j Job) warnOfEarlierCopy(what string) {
+	j.Printf("Warning: the data is not all of one instant: an interrupted job has copied %s. "+
 		"If that matters, destroy the fork and make it again.\n", what)
 }
 
 // forkDatabases copies the databases, and adds to pending. It asks for the sources again after each copy, because a
 // primary may have changed in the meantime.
-func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies) (needsCheckpoint bool, _ error) {
+func (j Job) forkDatabases(ctx context.Context, pending pendingCopies) (needsCheckpoint bool, _ error) {
 	copied := map[string]bool{}
 	isLeft := func(source *workspacepb.Source) bool { return !copied[source.GetStatus().GetDatabase().Name()] }
 	for {
-		answer, err := s.api().GetSources(ctx, &workspacepb.GetSourcesRequest{})
+		answer, err := workspacepb.NewWorkspaceServiceClient(j.Conn).GetSources(ctx, &workspacepb.GetSourcesRequest{})
 		if err != nil {
-			return false, fmt.Errorf("list the databases of workspace %s: %w", s.Spec.GetFork().GetFrom(), err)
+			return false, fmt.Errorf("list the databases of workspace %s: %w", j.Spec.GetFork().GetFrom(), err)
 		}
 		needsCheckpoint = needsCheckpoint || answer.GetNeedsCheckpoint()
 		next := slices.IndexFunc(answer.GetSources(), isLeft)
@@ -76,11 +76,11 @@ func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies
 		}
 		source := answer.GetSources()[next]
 		name := source.GetStatus().GetDatabase().Name()
-		err = s.Stage("copy database", name, func() (string, error) {
+		err = j.Stage("copy database", name, func() (string, error) {
 			if !needsCheckpoint {
-				return databaseStage(s).job().Fork(ctx, source, s.Spec.GetFork().GetAt())
+				return Databases(j).Fork(ctx, source, j.Spec.GetFork().GetAt())
 			}
-			c, message, err := databaseStage(s).job().ForkForCheckpoint(ctx, source)
+			c, message, err := Databases(j).ForkForCheckpoint(ctx, source)
 			if c != nil {
 				pending[name] = c
 			}
@@ -94,8 +94,8 @@ func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies
 }
 
 // forkVolumes copies each volume that the job's workspace does not have yet. The checkpoint may be nil.
-func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointpb.Checkpoint) error {
-	sources, err := volumeFork(s.operation, "").Sources(ctx)
+func (j Job) forkVolumes(ctx context.Context, checkpoint *checkpointpb.Checkpoint) error {
+	sources, err := volumes.Fork{Job: j.volume("")}.Sources(ctx)
 	if err != nil {
 		return err
 	}
@@ -104,19 +104,19 @@ func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointp
 		switch {
 		case v.GetSnapshotId() == "":
 		case at < 0:
-			s.warnOfEarlierCopy("volume " + v.GetName())
+			j.warnOfEarlierCopy("volume " + v.GetName())
 		default:
 			sources[at].Snapshot = &copiespb.Snapshot{Id: v.GetSnapshotId(), Kind: copiespb.Snapshot_KIND_BACKUP}
 		}
 	}
 	for _, source := range sources {
 		name := "volume " + source.Name()
-		err := s.Stage(name, "", func() (string, error) {
+		err := j.Stage(name, "", func() (string, error) {
 			if source.NeedsEngine() {
-				part := job.NewPart(s.Job, s.runnerFor(source), source.Name(), nil)
-				return job.RunPart(ctx, s.Job, part, s.Progress(name))
+				part := job.NewPart(j.Job, j.runnerFor(source), source.Name(), nil)
+				return job.RunPart(ctx, j.Job, part, j.Progress(name))
 			}
-			return volumeFork(s.operation, name).BySnapshot(ctx, source)
+			return volumes.Fork{Job: j.volume(name)}.BySnapshot(ctx, source)
 		})
 		if err != nil {
 			return err
@@ -126,14 +126,16 @@ func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointp
 }
 
 // runnerFor selects a runner on the machine of a volume. The backup of a missing volume is restored on this machine.
-func (s workspaceStage) runnerFor(source volumes.Source) *jobpb.Target {
+func (j Job) runnerFor(source volumes.Source) *jobpb.Target {
 	record := source.GetVolume()
 	if record.Missing() {
-		return job.HostTarget(s.Job, s.Host)
+		return job.HostTarget(j.Job, j.Host)
 	}
-	return job.HostTarget(s.Job, record.Agent())
+	return job.HostTarget(j.Job, record.Agent())
 }
 
-func volumeFork(o *operation, stage string) volumes.Fork {
-	return volumes.Fork{Job: volumeJob(o, stage)}
+// CheckFork refuses to fork a workspace with a volume that has nothing of the wanted time.
+func CheckFork(ctx context.Context, j Job) error {
+	_, err := volumes.Fork{Job: j.volume("")}.Sources(ctx)
+	return err
 }

@@ -1,4 +1,4 @@
-package runner
+package data
 
 import (
 	"cmp"
@@ -56,20 +56,20 @@ func neededImages(c *checkpointpb.Checkpoint, recipes []*recipepb.Recipe) (all [
 	return all
 }
 
-func imageBucket(o *operation) savedimage.Bucket {
-	return savedimage.Bucket{API: checkpointpb.NewSavedImageServiceClient(o.Conn)}
+func imageBucket(j Job) savedimage.Bucket {
+	return savedimage.Bucket{API: checkpointpb.NewSavedImageServiceClient(j.Conn)}
 }
 
 // saveImages copies the images that a checkpoint needs to the bucket. An image that cannot be read must not keep the
 // data from being saved, so it is added to the checkpoint's LeftOut.
 func saveImages(
-	ctx context.Context, o *operation, c *checkpointpb.Checkpoint, recipes []*recipepb.Recipe,
+	ctx context.Context, j Job, c *checkpointpb.Checkpoint, recipes []*recipepb.Recipe,
 ) (images []*checkpointpb.Image, err error) {
 	for _, needed := range neededImages(c, recipes) {
-		saved, err := saveImage(ctx, o, needed)
+		saved, err := saveImage(ctx, j, needed)
 		switch {
 		case errors.Is(err, errUnreadableImage) && ctx.Err() == nil:
-			o.Printf("Warning: %v\n", err)
+			j.Printf("Warning: %v\n", err)
 			shown := cmp.Or(needed.recipe.GetSourceImage(), needed.name)
 			c.LeftOut = append(c.LeftOut, fmt.Sprintf("image %.900s, which could not be read", shown))
 		case err != nil:
@@ -81,8 +81,8 @@ func saveImages(
 	return images, nil
 }
 
-func saveImage(ctx context.Context, o *operation, needed neededImage) (*checkpointpb.Image, error) {
-	bucket := imageBucket(o)
+func saveImage(ctx context.Context, j Job, needed neededImage) (*checkpointpb.Image, error) {
+	bucket := imageBucket(j)
 	found, err := bucket.API.FindImage(ctx, &checkpointpb.FindImageRequest{Name: needed.name})
 	if err != nil {
 		return nil, fmt.Errorf("look for image %s in the bucket: %w", needed.name, err)
@@ -96,7 +96,7 @@ func saveImage(ctx context.Context, o *operation, needed neededImage) (*checkpoi
 		return nil, err
 	}
 	defer temp.Remove()
-	image, err := exportImage(ctx, o, needed, temp.Path)
+	image, err := exportImage(ctx, j, needed, temp.Path)
 	if err != nil && isKnown {
 		image, err = bucket.Open(ctx, found.GetCheckpointId(), found.GetImage())
 	}
@@ -105,21 +105,21 @@ func saveImage(ctx context.Context, o *operation, needed neededImage) (*checkpoi
 	}
 	saved, err := bucket.Save(ctx, needed.name, image)
 	if err == nil {
-		o.Printf("saved image %s (%s)\n", needed.name, amount.Bytes(saved.GetBytes()))
+		j.Printf("saved image %s (%s)\n", needed.name, amount.Bytes(saved.GetBytes()))
 	}
 	return saved, err
 }
 
 // exportImage reads an image with a digest from its registry, and any other from the engine. It then tries the other.
-func exportImage(ctx context.Context, o *operation, needed neededImage, dir string) (v1.Image, error) {
+func exportImage(ctx context.Context, j Job, needed neededImage, dir string) (v1.Image, error) {
 	if needed.recipe.GetConfined() {
-		ctx = plugin.WithoutLogins(ctx, o.Spec.GetProject())
+		ctx = plugin.WithoutLogins(ctx, j.Spec.GetProject())
 	}
 	hasDigest := strings.Contains(needed.name, "@")
 	var login string
 	var values map[string]string
 	if hasDigest && needed.recipe != nil {
-		opened, _ := openRecipe(ctx, o, needed.recipe) // Most images can be read without the project file's login.
+		opened, _ := OpenRecipe(ctx, j.Job, needed.recipe) // Most images can be read without the project file's login.
 		login = opened.Login()
 		values = opened.ArtifactValues()
 	}
@@ -138,11 +138,11 @@ func exportImage(ctx context.Context, o *operation, needed neededImage, dir stri
 	return image, err
 }
 
-// restoreImages brings the images of a checkpoint back from the bucket, and returns their new names by their old ones.
-func restoreImages(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]string, error) {
+// RestoreImages brings the images of a checkpoint back from the bucket, and returns their new names by their old ones.
+func RestoreImages(ctx context.Context, j Job, c *checkpointpb.Checkpoint) (map[string]string, error) {
 	names := map[string]string{}
 	for _, saved := range c.GetImages() {
-		name, err := restoreImage(ctx, o, c.GetId(), saved)
+		name, err := restoreImage(ctx, j, c.GetId(), saved)
 		if err != nil {
 			return nil, fmt.Errorf("restore image %s: %w", saved.GetName(), err)
 		}
@@ -151,38 +151,38 @@ func restoreImages(ctx context.Context, o *operation, c *checkpointpb.Checkpoint
 	return names, nil
 }
 
-func restoreImage(ctx context.Context, o *operation, checkpointID string, saved *checkpointpb.Image) (string, error) {
-	image, err := imageBucket(o).Open(ctx, checkpointID, saved)
+func restoreImage(ctx context.Context, j Job, checkpointID string, saved *checkpointpb.Image) (string, error) {
+	image, err := imageBucket(j).Open(ctx, checkpointID, saved)
 	if err != nil {
 		return "", err
 	}
 	// A test must also read the layers that the cluster still has.
-	if o.Spec.GetCheckpoint().GetIsolated() && o.Spec.GetPartOf() == nil {
+	if j.Spec.GetCheckpoint().GetIsolated() && j.Spec.GetPartOf() == nil {
 		if err := savedimage.Verify(image); err != nil {
 			return "", err
 		}
 	}
-	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.Output())
+	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, j.Output())
 }
 
-// fetchUnsavedImage is like restoreImage, for an image that only the engine or a registry has. The copy outlasts the
+// FetchUnsavedImage is like RestoreImages, for an image that only the engine or a registry has. The copy outlasts the
 // deployments that a restore destroys.
-func fetchUnsavedImage(ctx context.Context, o *operation, recipe *recipepb.Recipe) (string, error) {
+func FetchUnsavedImage(ctx context.Context, j Job, recipe *recipepb.Recipe) (string, error) {
 	temp, err := statedir.NewTemp("image")
 	if err != nil {
 		return "", err
 	}
 	defer temp.Remove()
-	image, err := exportImage(ctx, o, neededImage{recipe.GetImage(), recipe}, temp.Path)
+	image, err := exportImage(ctx, j, neededImage{recipe.GetImage(), recipe}, temp.Path)
 	if err != nil {
 		return "", err
 	}
-	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.Output())
+	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, j.Output())
 }
 
 // toolImage returns the name by which a job that saves a checkpoint runs the image with restic on this machine. If no
 // registry has the image, as after a restore without one, it comes from the bucket.
-func toolImage(ctx context.Context, o *operation, name string) (string, error) {
+func (j Job) toolImage(ctx context.Context, name string) (string, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", err
@@ -192,9 +192,9 @@ func toolImage(ctx context.Context, o *operation, name string) (string, error) {
 	if pullErr == nil {
 		return name, nil
 	}
-	found, err := imageBucket(o).API.FindImage(ctx, &checkpointpb.FindImageRequest{Name: name})
+	found, err := imageBucket(j).API.FindImage(ctx, &checkpointpb.FindImageRequest{Name: name})
 	if err != nil || found.GetImage() == nil {
 		return "", errors.Join(pullErr, err)
 	}
-	return restoreImage(ctx, o, found.GetCheckpointId(), found.GetImage())
+	return restoreImage(ctx, j, found.GetCheckpointId(), found.GetImage())
 }

@@ -1,0 +1,125 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/runner/job"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/volumes"
+)
+
+// BackUp takes a checkpoint of the job's workspace, and saves it in the cluster's bucket. It goes on after the failure of
+// a volume or a database, and then saves the others as a partial checkpoint.
+func BackUp(ctx context.Context, j Job) error {
+	// With a bucket that is full, restic and pgBackRest would fail only after minutes, and would not say why.
+	if err := imageBucket(j).Try(ctx); err != nil {
+		return fmt.Errorf("try the cluster's bucket: %w", err)
+	}
+	archives := Databases(j).Archives()
+	if err := archives.AwaitBaseBackups(ctx); err != nil {
+		j.warn(err) // Archive refuses a database that still lacks its backup.
+	}
+	c, err := TakeCheckpoint(ctx, j.Job)
+	if err != nil {
+		return err
+	}
+	request := &checkpointpb.FinishRequest{Fence: j.Fence, DatabaseBytes: map[string]uint64{}}
+	var failures []error
+	for _, db := range c.GetDatabases() {
+		archive := func() (string, error) { return archives.Archive(ctx, db) }
+		if err := j.Stage("database "+db.GetName(), "", archive); err != nil {
+			failures = append(failures, err)
+			request.FailedDatabases = append(request.FailedDatabases, db.GetName())
+		}
+		request.DatabaseBytes[db.GetName()] = db.GetBytes()
+	}
+	for _, v := range c.GetVolumes() {
+		save := func() (string, error) { return j.saveVolume(ctx, c.GetId(), v) }
+		if err := j.Stage("volume "+v.GetName(), "", save); err != nil {
+			failures = append(failures, err)
+			request.FailedVolumes = append(request.FailedVolumes, v.GetName())
+		}
+	}
+	if len(failures) == 0 || len(failures) < len(c.GetDatabases())+len(c.GetVolumes()) {
+		failures = append(failures, j.Stage("save", "", func() (string, error) { return j.finishBackup(ctx, c, request) }))
+	}
+	return errors.Join(failures...)
+}
+
+// saveVolume saves a volume on its machine, and notes in v which image has done that.
+func (j Job) saveVolume(ctx context.Context, checkpointID string, v *checkpointpb.Volume) (string, error) {
+	api := volumepb.NewVolumeServiceClient(j.Conn)
+	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: v.GetName()})
+	switch {
+	case err == nil && work.GetBackups() == nil:
+		return "left out", nil
+	case v.GetFailure() != "":
+		return "", errs.New(errs.Conflict, "%s", v.GetFailure())
+	case err != nil:
+		return "", err
+	}
+	v.ToolImage = work.GetBackups().GetSchedule().GetImage()
+	stage := "volume " + v.GetName()
+	target := &jobpb.Target{Host: work.GetVolume().Agent()}
+	part := job.NewPart(j.Job, target, v.GetName(), &jobpb.CheckpointWork{Id: checkpointID, Save: true})
+	if target.GetHost() != j.Host {
+		return job.RunPart(ctx, j.Job, part, j.Progress(stage))
+	}
+	here := j.volume(stage)
+	here.Spec = part
+	return volumes.Save(ctx, here, j.toolImage)
+}
+
+// finishBackup saves the images, and records that the checkpoint is saved.
+func (j Job) finishBackup(ctx context.Context, c *checkpointpb.Checkpoint, request *checkpointpb.FinishRequest) (string, error) {
+	recipes, err := ListRecipes(ctx, j.Job, c)
+	if err != nil {
+		return "", err
+	}
+	images, err := saveImages(ctx, j, c, recipes)
+	if err != nil {
+		return "", err
+	}
+	request.Images = images
+	request.MissingImages = c.GetLeftOut()
+	answer, err := checkpointpb.NewBackupServiceClient(j.Conn).Finish(ctx, request)
+	if err != nil {
+		return "", err
+	}
+	for _, text := range answer.GetLeftOut() {
+		j.Printf("left out: %s\n", text)
+	}
+	kind := "checkpoint"
+	if len(request.GetFailedDatabases())+len(request.GetFailedVolumes()) > 0 {
+		kind = "only a part of checkpoint"
+	}
+	return fmt.Sprintf("%s %s of %s, with %s",
+		kind, c.GetId(), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
+}
+
+// LeaveOut tells the cluster which volumes say "backup = false", unless it knows that.
+func LeaveOut(ctx context.Context, j Job, blocks []projectfile.Volume) error {
+	var names []string
+	for _, v := range blocks {
+		if v.NoBackup {
+			names = append(names, v.Name)
+		}
+	}
+	slices.Sort(names)
+	if j.IsDisposable() || slices.Equal(names, j.Registration.GetLeftOutVolumes()) {
+		return nil
+	}
+	api := checkpointpb.NewBackupServiceClient(j.Conn)
+	if _, err := api.LeaveOut(ctx, &checkpointpb.LeaveOutRequest{Fence: j.Fence, Volumes: names}); err != nil {
+		return fmt.Errorf(`record the volumes with "backup = false": %w`, err)
+	}
+	return nil
+}

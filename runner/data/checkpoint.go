@@ -1,0 +1,85 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/recipepb"
+	"waypoint/client"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/runner/job"
+	"waypoint/runner/recipe"
+)
+
+const (
+	// failoverLimit is how long a checkpoint waits for a volume to get a writer, or for a database to get a primary.
+	failoverLimit = time.Minute
+	failoverPoll  = 3 * time.Second
+	// checkpointLimit is as long as the client lets any call last.
+	checkpointLimit = 5 * time.Minute
+)
+
+// TakeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up, forks or updates.
+func TakeCheckpoint(ctx context.Context, j *job.Job) (c *checkpointpb.Checkpoint, err error) {
+	err = j.Stage("take checkpoint", "", func() (string, error) {
+		c, err = askForCheckpoint(ctx, j)
+		if err != nil {
+			return "", err
+		}
+		for _, reason := range c.GetInexact() {
+			j.Printf("Warning: the data is not all of one instant: %s.\n", reason)
+		}
+		if c.GetPause() == nil {
+			return "no app was paused", nil
+		}
+		return fmt.Sprintf("the apps were paused for %s", c.GetPause().AsDuration().Round(time.Millisecond)), nil
+	})
+	return c, err
+}
+
+func askForCheckpoint(ctx context.Context, j *job.Job) (*checkpointpb.Checkpoint, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointLimit)
+	defer cancel()
+	deadline := time.Now().Add(failoverLimit)
+	for {
+		isLast := time.Now().After(deadline)
+		request := &checkpointpb.TakeRequest{Fence: j.Fence, SkipBroken: isLast && j.Spec.BacksUpWorkspace()}
+		answer, err := checkpointpb.NewCheckpointServiceClient(j.Conn).Take(ctx, request, client.Waits(checkpointLimit))
+		if !errs.Is(err, errs.Conflict) || isLast || task.Sleep(ctx, failoverPoll) != nil {
+			return answer.GetCheckpoint(), err
+		}
+	}
+}
+
+// AwaitDurable waits until the job's checkpoint would survive the loss of any machine.
+func AwaitDurable(ctx context.Context, j Job, c *checkpointpb.Checkpoint) error {
+	if err := Databases(j).Archives().Secure(ctx, c); err != nil {
+		return err
+	}
+	return j.copies().AwaitCopied(ctx, c)
+}
+
+// ListRecipes returns the recipes of a checkpoint's apps, without their content.
+func ListRecipes(ctx context.Context, j *job.Job, c *checkpointpb.Checkpoint) ([]*recipepb.Recipe, error) {
+	answer, err := recipepb.NewRecipeServiceClient(j.Conn).List(ctx, &recipepb.ListRequest{CheckpointId: c.GetId()})
+	if err != nil {
+		return nil, fmt.Errorf("list the recipes: %w", err)
+	}
+	return answer.GetRecipes(), nil
+}
+
+// OpenRecipe returns a recipe with its content, whose secrets the job hides from now on.
+func OpenRecipe(ctx context.Context, j *job.Job, row *recipepb.Recipe) (recipe.Opened, error) {
+	answer, err := recipepb.NewRecipeServiceClient(j.Conn).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
+	if err != nil {
+		return recipe.Opened{}, fmt.Errorf("get the recipe: %w", err)
+	}
+	content, err := recipe.Decode(answer.GetContent())
+	j.Log.Hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
+	return recipe.Opened{Recipe: row, Content: content}, err
+}

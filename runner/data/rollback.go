@@ -1,0 +1,92 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/errs"
+	"waypoint/runner/databases"
+	"waypoint/runner/volumes"
+)
+
+// This file returns the volumes with copies and the PostgreSQL databases of a workspace to a kept checkpoint, and waits
+// until a second machine has them.
+
+// FindRollback returns the kept checkpoint that the job names, unless the workspace cannot return to it.
+func FindRollback(ctx context.Context, j Job) (*checkpointpb.Checkpoint, error) {
+	request := &checkpointpb.ListRollbacksRequest{Project: j.Spec.GetProject(), Workspace: j.Spec.GetWorkspace()}
+	answer, err := checkpointpb.NewCheckpointServiceClient(j.Conn).ListRollbacks(ctx, request)
+	if err != nil {
+		return nil, fmt.Errorf("list the checkpoints: %w", err)
+	}
+	id := j.Spec.GetCheckpoint().GetId()
+	rollback := answer.Find(id)
+	switch {
+	case rollback == nil:
+		return nil, errs.New(errs.NotFound, `checkpoint %s no longer exists: see "waypoint rollback -data -list"`, id)
+	case rollback.GetObstacle() != "":
+		return nil, errs.New(errs.Conflict, `%s: see "waypoint rollback -data -list"`, rollback.GetObstacle())
+	case len(rollback.GetDatabases()) == 0:
+		return rollback.GetCheckpoint(), nil
+	}
+	if err := Databases(j).Archives().CheckReversible(ctx); err != nil {
+		return nil, fmt.Errorf(`the rollback could not be undone: %w; or use "waypoint database restore"`, err)
+	}
+	return rollback.GetCheckpoint(), nil
+}
+
+// RollBack returns the data to a checkpoint of an earlier job. The frame must be an atomic update of this job. The
+// databases are restored before any visitor has to wait.
+func RollBack(ctx context.Context, j Job, c *checkpointpb.Checkpoint, frame Frame) error {
+	driver, err := planRollback(ctx, j, c, j.Fence.GetJobId())
+	if err != nil {
+		return err
+	}
+	driver.Warn = j.warn
+	return driver.Run(ctx, frame)
+}
+
+// Revert returns the data to the checkpoint of an atomic update that has failed. The job must be in charge of that
+// update, whose apps are stopped. Any runner can repeat it.
+func Revert(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID string) error {
+	driver, err := planRollback(ctx, j, c, updateID)
+	if err != nil {
+		return err
+	}
+	return driver.Run(ctx, Unframed)
+}
+
+func planRollback(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID string) (Driver, error) {
+	driver := Driver{RunStage: j.Stage, Unlimited: true}
+	plan, err := volumes.PlanRollback(ctx, j.copies(), c)
+	for _, swap := range plan {
+		name := swap.Volume.GetName()
+		item := Item{Swap: swap, Title: "volume " + name, InstallStage: Stage{"return volume", name}, Concurrent: true}
+		driver.Items = append(driver.Items, item)
+	}
+	for _, saved := range c.GetDatabases() {
+		if saved.GetLsn() == "" {
+			continue
+		}
+		name := saved.GetName()
+		swap := databases.Rollback{Job: Databases(j), Checkpoint: c, Saved: saved, UpdateID: updateID}
+		item := Item{Swap: swap, Title: "database " + name, InstallStage: Stage{"return database", name}}
+		if swap.FetchesAhead() {
+			item.FetchStage = Stage{"restore", name}
+		}
+		driver.Items = append(driver.Items, item)
+	}
+	return driver, err
+}
+
+// StartReplaced starts the databases that RollBack has replaced and kept. Visitors need not wait for that.
+func StartReplaced(ctx context.Context, j Job, c *checkpointpb.Checkpoint) (err error) {
+	for _, saved := range c.GetDatabases() {
+		if saved.GetLsn() != "" {
+			err = errors.Join(err, databases.StartReplaced(ctx, Databases(j), saved.GetName()))
+		}
+	}
+	return err
+}
