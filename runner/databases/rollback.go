@@ -94,15 +94,15 @@ func (r Rollback) Discard(ctx context.Context) error {
 		return err
 	}
 	present := status.GetDatabase()
-	return r.Job.destroyAll(ctx, func(db *databasepb.Database) bool {
-		switch {
-		case db.Name() == r.Saved.GetName():
-			return false
-		case db.IsMadeBy(r.owner()):
-			return db.GetRename() == nil || !present.GetRename().GetPending()
-		}
-		return r.undoesUpdate() && db.GetId() == r.Saved.GetRecord().GetId() && r.isInstalled(present)
+	err = r.Job.destroyAll(ctx, func(db *databasepb.Database) bool {
+		isReplacing := db.GetRename() != nil && present.GetRename().GetPending()
+		return db.IsMadeBy(r.owner()) && db.GetId() != present.GetId() && !isReplacing
 	})
+	if err != nil || !r.undoesUpdate() || !r.isInstalled(present) {
+		return err
+	}
+	// This one goes last, because the others may still have mounted its backups.
+	return r.Job.destroyAll(ctx, func(db *databasepb.Database) bool { return db.GetId() == r.Saved.GetRecord().GetId() })
 }
 
 // StartReplaced starts the database that a Rollback has replaced and kept, if any. Visitors need not wait for that.
