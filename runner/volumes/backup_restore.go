@@ -180,7 +180,7 @@ func (r BackupRestore) replaceFiles(ctx context.Context, spare *dockervolume.Vol
 		return err
 	}
 	replacement := &replacement{job: j, files: dockervolume.Replacement{Image: r.Image}}
-	defer replacement.close(ctx)
+	defer replacement.discard(ctx) // The removal of the spare reports what this leaves.
 	if replacement.files.From, err = spare.AsScratch(ctx, r.Image); err != nil {
 		return err
 	}

@@ -140,7 +140,6 @@ type Upload struct {
 	User filetree.Conn
 
 	replacement *replacement
-	isInstalled bool
 }
 
 // Fetch takes the user's files.
@@ -177,7 +176,7 @@ func (u *Upload) Install(ctx context.Context) (string, error) {
 	if _, err := u.replacement.install(ctx, ids.New(), func() error { return nil }); err != nil {
 		return "", err
 	}
-	u.isInstalled = true
+	u.replacement.dropsStaged = true
 	kept := "the Docker volume " + u.replacement.files.Before + " on " + j.volume.Host
 	if j.hasCopies() {
 		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, j.Spec.GetVolume())
@@ -187,17 +186,7 @@ func (u *Upload) Install(ctx context.Context) (string, error) {
 }
 
 // Discard removes the uploaded files once they are installed. Until then the repeated command goes on from them.
-func (u *Upload) Discard(ctx context.Context) (err error) {
-	if u.replacement == nil {
-		return nil
-	}
-	if u.isInstalled {
-		err = u.replacement.job.volume.RemoveStaged(ctx)
-	}
-	u.replacement.close(ctx)
-	u.replacement = nil
-	return err
-}
+func (u *Upload) Discard(ctx context.Context) error { return u.replacement.discard(ctx) }
 
 // serveBackup serves the last backup up to the job's time, unless the source's snapshot is newer.
 func (f *filesJob) serveBackup(ctx context.Context, s Source) error {

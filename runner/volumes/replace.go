@@ -12,9 +12,10 @@ import (
 // replacement copies other files into a volume on this machine, and keeps its present ones. All swaps that bring files
 // from elsewhere install them in this way.
 type replacement struct {
-	job     *openJob
-	files   dockervolume.Replacement // the swap sets From and Image, unless its files are staged
-	serving []*deploymentpb.Deployment
+	job         *openJob
+	files       dockervolume.Replacement // the swap sets From and Image, unless its files are staged
+	serving     []*deploymentpb.Deployment
+	dropsStaged bool // the staged files are no longer needed
 }
 
 // check finds the apps that install starts again, and refuses a volume whose users it could not stop. A swap needs it
@@ -77,10 +78,18 @@ func (r *replacement) install(ctx context.Context, snapshotID string, done func(
 	return j.volume.Replace(ctx, r.files)
 }
 
-// close ends the toolbox with the other files, and closes the volume.
-func (r *replacement) close(ctx context.Context) {
+// discard ends the toolbox with the other files, and closes the volume. The replacement may be nil.
+func (r *replacement) discard(ctx context.Context) error {
+	if r == nil {
+		return nil
+	}
+	defer r.job.volume.Close()
 	if r.files.From != nil {
 		r.files.From.Close(ctx)
 	}
-	r.job.volume.Close()
+	err := r.job.volume.RemoveUnstarted(ctx)
+	if err == nil && r.dropsStaged {
+		err = r.job.volume.RemoveStaged(ctx)
+	}
+	return err
 }

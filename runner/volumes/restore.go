@@ -150,13 +150,7 @@ func (r *Restore) Install(ctx context.Context) (string, error) {
 }
 
 // Discard removes the fetched files. Those of a runner that is killed go by themselves.
-func (r *Restore) Discard(ctx context.Context) error {
-	if r.replacement != nil {
-		r.replacement.close(ctx)
-		r.replacement = nil
-	}
-	return nil
-}
+func (r *Restore) Discard(ctx context.Context) error { return r.replacement.discard(ctx) }
 
 // reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.
 func (j *openJob) reportRestored(ctx context.Context) error {

@@ -255,29 +255,26 @@ func serviceUser(s *engine.Service) volumeUser {
 // swap replaces the files. The volume is intact if it has either all of the old files or all of the new files.
 func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err error) {
 	before := r.Before
+	created := before // the volume that must go if the files stay as they are
 	if !v.Exists {
-		before = "" // There are no files to keep, so an anonymous volume will do.
+		before = ""      // There are no files to keep, so an anonymous volume will do.
+		created = v.name // If the empty volume stayed, it would be backed up and deployed.
 	}
 	// The engine uses these labels only if it has to create the volume.
 	labels := engine.VolumeLabels(v.app)
 	labels[engine.LabelVolumeID] = ids.New()
 	run, err := v.prepareSwap(ctx, r, engine.VolumeAt(v.name, DataDir, labels), engine.VolumeAt(before, "/before", nil))
 	if err != nil {
-		return true, err
+		return true, errors.Join(err, v.RemoveUnstarted(ctx), engine.RemoveVolume(ctx, v.engine, created))
 	}
 	code, err := run()
 	switch {
 	case err == nil && code == 0:
 		return true, nil
 	case err == nil && code == swapUndone:
-		created := before
-		if !v.Exists {
-			created = v.name // If the empty volume stayed, it would be backed up and deployed.
-		}
-		_, removeErr := v.engine.VolumeRemove(ctx, created, client.VolumeRemoveOptions{})
 		undone := errs.New(errs.Conflict,
 			"cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host)
-		return true, errors.Join(undone, removeErr)
+		return true, errors.Join(undone, engine.RemoveVolume(ctx, v.engine, created))
 	case err == nil:
 		err = fmt.Errorf("exit code %d", code)
 	}

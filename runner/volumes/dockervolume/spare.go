@@ -31,5 +31,8 @@ func (v *Volume) Remove(ctx context.Context) error {
 	if err := v.engine.RemoveContainers(ctx, toolboxes); err != nil {
 		return err
 	}
+	if err := v.RemoveUnstarted(ctx); err != nil {
+		return err
+	}
 	return engine.RemoveVolume(ctx, v.engine, v.name)
 }

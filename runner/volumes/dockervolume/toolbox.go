@@ -3,6 +3,7 @@ package dockervolume
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -65,6 +66,21 @@ func (v *Volume) startToolbox(ctx context.Context, image string, host container.
 		return nil, errs.New(errs.Invalid, "start a shell in image %s: %w", image, err)
 	}
 	return t, nil
+}
+
+// RemoveUnstarted removes the toolboxes and helpers that an interrupted job has created for the volume, or with it, but
+// never started. Only those that run end by themselves.
+func (v *Volume) RemoveUnstarted(ctx context.Context) error {
+	options := client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelToolbox)}
+	found, err := v.engine.ContainerList(ctx, options)
+	if err != nil {
+		return errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
+	}
+	stays := func(c container.Summary) bool {
+		hasVolume := slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Name == v.name })
+		return c.State != container.StateCreated || (!hasVolume && c.Labels[labelToolbox] != v.name)
+	}
+	return v.engine.RemoveContainers(ctx, slices.DeleteFunc(found.Items, stays))
 }
 
 // start attaches to the container's input, which keeps toolboxMain running, and starts the container.
