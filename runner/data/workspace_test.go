@@ -197,7 +197,7 @@ func (w *world) keepers(content string) (count int) {
 // A killed runner may leave the volume for the earlier files empty, which no later job can tell from kept files.
 func (w *world) leftovers(wasKilled bool) (names []string) {
 	e := w.engine
-	wait.For(w.t, time.Minute, "the toolboxes to end with their input", func() bool {
+	wait.For(w.t, 20*time.Second, "the toolboxes to end with their input", func() bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		return !slices.ContainsFunc(slices.Collect(maps.Values(e.containers)), func(c *fakeContainer) bool { return c.runs() && c.input != nil })
