@@ -133,6 +133,12 @@ test-current: testall ## as root: test databases, backups and containers with th
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
 	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
 
+.PHONY: test-operator
+test-operator: export FAULTS_SEED := $(SEED)
+test-operator: export FAULTS_DURATION := $(or $(DURATION),30m)
+test-operator: prepare-hosts ## as root, for 30 minutes: random commands and faults on such machines (SEED=n repeats a run, DURATION=5m)
+	go test -vet=off -count=1 -v -timeout=0 -tags=hosts -run='^TestRandomOperator$$' ./test/hosts
+
 .PHONY: test-kernel
 test-kernel: testall ## as root: test stores and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
 	@exec bin/tools/testall -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"

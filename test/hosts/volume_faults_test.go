@@ -30,6 +30,7 @@ type trial struct {
 
 	writer       *Machine
 	copy, second *Machine
+	victim       *Machine // of the faults that can hit any machine
 }
 
 type fault struct {
@@ -63,13 +64,19 @@ func TestVolumeFaults(t *testing.T) {
 	testFaults(l)
 }
 
-func testFaults(l *Lab) {
-	seed := rand.Uint64N(1e6)
-	if text := os.Getenv("FAULTS_SEED"); text != "" {
-		var err error
-		seed, err = strconv.ParseUint(text, 10, 64)
-		must.NoError(l.t, err)
+// faultSeed returns the seed in FAULTS_SEED, or else a new one.
+func faultSeed(l *Lab) uint64 {
+	text := os.Getenv("FAULTS_SEED")
+	if text == "" {
+		return rand.Uint64N(1e6)
 	}
+	seed, err := strconv.ParseUint(text, 10, 64)
+	must.NoError(l.t, err)
+	return seed
+}
+
+func testFaults(l *Lab) {
+	seed := faultSeed(l)
 	l.t.Logf("to repeat this run: FAULTS_SEED=%d make test-machines RUN=TestVolumeFaults", seed)
 	sites := []*site{deployWordPress(l), deployNotes(l, "notes", "", "")}
 
@@ -85,12 +92,7 @@ func testFaults(l *Lab) {
 }
 
 func runTrial(r *trial, f fault) {
-	blog, app := r.sites[0], r.sites[1]
-	moveTo(r.Lab, app.project, awaitVolumes(r.Lab, blog.project, isWhole).GetWriter())
-	r.before = awaitVolumes(r.Lab, app.project, isWhole)
-	copies, first := r.before.GetConfirmers(), r.random.IntN(2)
-	r.writer, r.copy, r.second = r.Machine(r.before.GetWriter()), r.Machine(copies[first]), r.Machine(copies[1-first])
-
+	r.aimAt(r.sites[0].project)
 	verify := visitAll(r.Lab, r.sites...)
 	r.pauseUpTo(3 * time.Second)
 	r.t.Logf("%s: the writer is %s, and the copy is %s", time.Now().Format("15:04:05.000"), r.writer.Name, r.copy.Name)
@@ -100,6 +102,14 @@ func runTrial(r *trial, f fault) {
 		awaitVolumes(r.Lab, s.project, isWhole)
 	}
 	verify()
+}
+
+// aimAt moves the app on SQLite to the writer of a project, and chooses the copy that a fault hits.
+func (r *trial) aimAt(project string) {
+	moveTo(r.Lab, "notes", awaitVolumes(r.Lab, project, isWhole).GetWriter())
+	r.before = awaitVolumes(r.Lab, "notes", isWhole)
+	copies, first := r.before.GetConfirmers(), r.random.IntN(2)
+	r.writer, r.copy, r.second = r.Machine(r.before.GetWriter()), r.Machine(copies[first]), r.Machine(copies[1-first])
 }
 
 func (r *trial) pauseUpTo(limit time.Duration) {
@@ -230,7 +240,10 @@ func (r *trial) fillStore(m *Machine) {
 
 // stopServers takes away the quorum, and then all servers, which must end no app.
 func (r *trial) stopServers() {
-	const containers = "docker ps --quiet --filter=label=waypoint.app | sort"
+	var containers string
+	for _, s := range r.sites {
+		containers += "docker ps --quiet --filter=label=waypoint.app --filter=label=waypoint.project=" + s.project + " | sort\n"
+	}
 	running := r.writer.Run(containers)
 	r.writer.Run("systemctl stop waypoint-server")
 	r.second.Run("systemctl stop waypoint-server")
