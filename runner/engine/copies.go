@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
@@ -275,22 +276,9 @@ func (s *Service) Revive(ctx context.Context) error {
 // PruneCopies removes the Docker volumes that lead to volumes with copies which this machine does not write to, unless
 // a container has them. Such a Docker volume has no files, and the swarm creates it again when a task needs it.
 func PruneCopies(ctx context.Context) error {
-	e, err := Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer e.Close()
-	unused := client.Filters{}.Add("label", LabelCopies).Add("dangling", "true")
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: unused})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	for _, v := range found.Items {
+	return pruneVolumes(ctx, LabelCopies, func(v volume.Volume) bool {
 		dir := v.Options["device"]
-		if _, err := os.Lstat(dir); dir != "" && errors.Is(err, fs.ErrNotExist) {
-			// The engine refuses if a container has just got the volume.
-			_, _ = e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-		}
-	}
-	return nil
+		_, err := os.Lstat(dir)
+		return dir != "" && errors.Is(err, fs.ErrNotExist)
+	})
 }

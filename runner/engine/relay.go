@@ -4,9 +4,7 @@ import (
 	"context"
 
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/client"
-
-	"waypoint/errs"
+	"github.com/moby/moby/api/types/volume"
 )
 
 // LabelRelay is on the container or service of a relay to the servers, and on the volume with its sockets. It has the
@@ -22,19 +20,5 @@ func isRelayMount(m mount.Mount) bool {
 // PruneRelays removes the volumes that the relays of services have left on this machine. The job that destroys a
 // deployment cannot reach the volumes of other machines.
 func PruneRelays(ctx context.Context) error {
-	e, err := Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer e.Close()
-	unused := client.Filters{}.Add("label", LabelRelay).Add("dangling", "true")
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: unused})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	for _, v := range found.Items {
-		// The engine refuses if a container has just got the volume.
-		_, _ = e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-	}
-	return nil
+	return pruneVolumes(ctx, LabelRelay, func(volume.Volume) bool { return true })
 }

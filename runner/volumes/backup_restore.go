@@ -42,7 +42,11 @@ func (r BackupRestore) spareName() string {
 
 // Fetch fills the spare volume with the verified files of the backup.
 func (r BackupRestore) Fetch(ctx context.Context) (string, error) {
-	return r.unlessRestored(ctx, r.fetch)
+	// The spare of a plain volume becomes that volume. Any other would stay forever if the job lost its runner.
+	getsCopies := r.Work.Volume(r.name()).GetHasCopies() || (r.saved().GetOptions() != nil && r.Job.Copies.Default > 1)
+	return r.unlessRestored(ctx, func(ctx context.Context, spare *dockervolume.Volume) (string, error) {
+		return r.fetch(ctx, spare, getsCopies)
+	})
 }
 
 // Install gives the workspace the files of the spare volume, and keeps those that it has now.
@@ -84,14 +88,14 @@ func (r BackupRestore) openSpare(ctx context.Context) (*dockervolume.Volume, err
 	return dockervolume.Open(ctx, r.Job.App, r.spareName(), r.Job.Output)
 }
 
-func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume) (string, error) {
+func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, expires bool) (string, error) {
 	store := r.saved().GetRepository().GetStore()
 	r.Job.Hide(store.GetSecretAccessKey())
 	r.Job.Hide(r.Work.GetPasswords()...)
 	if err := spare.Remove(ctx); err != nil {
 		return "", err
 	}
-	toolbox, err := spare.AsScratch(ctx, r.Image)
+	toolbox, err := spare.AsScratch(ctx, r.Image, expires)
 	if err != nil {
 		return "", err
 	}
@@ -135,6 +139,11 @@ func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) 
 	hasCopies, err := r.fill(ctx, spare)
 	if err != nil || hasCopies {
 		return message, err
+	}
+	if spare.Expires() { // The volume cannot have copies after all, and Docker cannot remove a label.
+		if _, err := r.fetch(ctx, spare, false); err != nil {
+			return "", err
+		}
 	}
 	id, err := spare.Identify(ctx)
 	if err != nil {
@@ -181,7 +190,7 @@ func (r BackupRestore) replaceFiles(ctx context.Context, spare *dockervolume.Vol
 	}
 	replacement := &replacement{job: j, files: dockervolume.Replacement{Image: r.Image}}
 	defer replacement.discard(ctx) // The removal of the spare reports what this leaves.
-	if replacement.files.From, err = spare.AsScratch(ctx, r.Image); err != nil {
+	if replacement.files.From, err = spare.AsScratch(ctx, r.Image, true); err != nil {
 		return err
 	}
 	done := func() error { return r.record(ctx, &deploymentpb.Volume{Name: present.GetName(), HasCopies: true}) }

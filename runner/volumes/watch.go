@@ -39,7 +39,7 @@ func ForPlugin(v *deploymentpb.Volume) plugin.Volume {
 }
 
 // Watch keeps telling the cluster which of the volumes that this machine should have are there, until ctx ends. Host is
-// the name of the runner's machine. Now and then, it also removes what volumes with copies have left in the engine.
+// the name of the runner's machine. Now and then, it also removes what jobs and volumes with copies have left in the engine.
 func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, logger hclog.Logger) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -55,8 +55,8 @@ func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, l
 		}
 		if time.Since(prunedAt) >= pruneInterval {
 			prunedAt = time.Now()
-			if err := errors.Join(engine.PruneCopies(ctx), engine.PruneRelays(ctx)); err != nil {
-				logger.Debug("cannot remove the unused Docker volumes of relays and copies", "error", err)
+			if err := errors.Join(engine.PruneCopies(ctx), engine.PruneRelays(ctx), engine.PruneExpired(ctx)); err != nil {
+				logger.Debug("cannot remove the unused Docker volumes of relays, copies and restores", "error", err)
 			}
 		}
 		select {

@@ -47,9 +47,10 @@ func Plan(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 	ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
 	ofTest, testWait := nextOfTests(tx, now)
 	ofRehearsal, rehearsalWait := nextOfRehearsals(tx, now)
-	due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest, ofRehearsal}
+	ofSpare, spareWait := nextOfSpares(tx, now)
+	due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest, ofRehearsal, ofSpare}
 	due = slices.DeleteFunc(due, func(k commandpb.Kind) bool { return k == nil })
-	return due, min(volumeWait, workspaceWait, testWait, rehearsalWait)
+	return due, min(volumeWait, workspaceWait, testWait, rehearsalWait, spareWait)
 }
 
 // plannedJob is a backup or a restore test that is due at some time.

@@ -2,6 +2,7 @@ package dockervolume
 
 import (
 	"context"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -12,14 +13,23 @@ import (
 
 // This file is for a spare volume: one that holds the files of a backup before any app can find it.
 
+// spareLifetime is much longer than a restore takes.
+const spareLifetime = 3 * 24 * time.Hour
+
 // AsScratch is like Scratch, but the toolbox has this volume at ScratchDir + DataDir, so restored files outlive the
-// toolbox. The engine creates the volume if it does not exist.
-func (v *Volume) AsScratch(ctx context.Context, image string) (*Toolbox, error) {
+// toolbox. The engine creates the volume if it does not exist. If it expires, runners remove it after spareLifetime.
+func (v *Volume) AsScratch(ctx context.Context, image string, expires bool) (*Toolbox, error) {
 	labels := engine.VolumeLabels(v.app)
 	labels[engine.LabelVolumeID] = ids.New()
+	if expires {
+		labels[engine.LabelExpires] = time.Now().Add(spareLifetime).Format(time.RFC3339)
+	}
 	files := engine.VolumeAt(v.name, ScratchDir+DataDir, labels)
 	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{files}})
 }
+
+// Expires reports whether the volume had an expiry when it was opened.
+func (v *Volume) Expires() bool { return v.inventory.Volumes[v.name].Labels[engine.LabelExpires] != "" }
 
 // Remove deletes the volume if it exists, with the toolboxes that a lost job has left on it. It fails if any other
 // container has the volume.

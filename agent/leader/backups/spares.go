@@ -1,0 +1,64 @@
+package backups
+
+import (
+	"strings"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/clock"
+	"waypoint/internal/ids"
+)
+
+// spareAge is how long a spare database stays after the last job that could have used it. Until then, a repeated restore
+// need not fetch it again.
+const spareAge = time.Hour
+
+// nextOfSpares is like next, for destroying the databases that interrupted restores and rollbacks have fetched.
+func nextOfSpares(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
+	wait := maxWait
+	for _, db := range tx.Databases(nil) {
+		project, workspace := db.GetApp().GetProject(), db.GetApp().GetWorkspace()
+		if !isSpare(db) || tx.Unrestored(project, workspace) || len(tx.UnfinishedJobs(project, workspace)) > 0 {
+			continue
+		}
+		if left := lastUseOfSpare(tx, db).Add(spareAge).Sub(now); left > 0 {
+			wait = min(wait, left)
+			continue
+		}
+		spec := &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_DATABASE_DESTROY,
+			Project:   project,
+			Workspace: workspace,
+			Target:    &jobpb.Target{Host: db.GetSpec().GetPlacement().GetRunnerHost()},
+			Database:  &jobpb.DatabaseWork{Name: db.Name()}, // Without force, it stays if somebody has given it to an app.
+		}
+		return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
+	}
+	return nil, wait
+}
+
+// isSpare reports whether a restore or a rollback has made a database to replace another one, which it has not done.
+func isSpare(db *databasepb.Database) bool {
+	owner := db.GetSpec().GetOrigin().GetRestoreId()
+	if owner == "" || db.GetRename() != nil {
+		return false
+	}
+	isOfRollback := strings.Contains(owner, "/")
+	return isOfRollback || strings.HasSuffix(db.Name(), "-r"+strings.ToLower(owner[max(0, len(owner)-4):]))
+}
+
+// lastUseOfSpare returns when the last job has ended that could have used a spare database, or has tried to destroy it.
+func lastUseOfSpare(tx *state.Tx, db *databasepb.Database) time.Time {
+	last := db.GetCreatedAt().AsTime()
+	for _, job := range tx.JobsOfProject(db.GetApp().GetProject()) {
+		spec := job.GetSpec()
+		couldUse := spec.RestoresWorkspace() || spec.RollsBackData() || spec.Reverts() || spec.AboutDatabase()
+		if couldUse && spec.GetWorkspace() == db.GetApp().GetWorkspace() {
+			last = clock.Later(last, job.GetEndedAt().AsTime())
+		}
+	}
+	return last
+}
