@@ -6,6 +6,7 @@ package twin
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -70,23 +71,22 @@ func (p *Pair) Apply(entry *raft.Log) ([]*commandpb.Result, error) {
 
 // Restore replaces the twin by a snapshot of the original now. The next entry then shows
 // whether its commands depend on anything that a snapshot lacks.
+// Restore returns an error if the snapshot differs from that of the twin that it replaces.
 func (p *Pair) Restore() error {
-	if !p.isBehind() {
-		// A command that has wrongly changed a row in place shows only if all rows are compared.
-		clear(p.equal)
-		if err := p.compareRows(); err != nil {
-			return fmt.Errorf("an earlier entry has changed a row in place: %w", err)
-		}
-	}
-	var snapshot bytes.Buffer
-	if _, err := p.original.store.Snapshot().WriteTo(&snapshot); err != nil {
-		return err
-	}
-	p.twin.fsm = fsm.New(p.twin.store, hclog.NewNullLogger())
-	if err := p.twin.store.Restore(&snapshot); err != nil {
+	snapshot, err := p.original.snapshot()
+	if err != nil {
 		return err
 	}
 	clear(p.equal)
+	if !p.isBehind() {
+		if err := p.compareSnapshot(snapshot); err != nil {
+			return err
+		}
+	}
+	p.twin.fsm = fsm.New(p.twin.store, hclog.NewNullLogger())
+	if err := p.twin.store.Restore(bytes.NewReader(snapshot)); err != nil {
+		return err
+	}
 	p.applied = 0
 	p.meta = p.original.meta()
 	return nil
@@ -111,6 +111,15 @@ func (p *Pair) compareResults(entry *raft.Log, results, twinResults []*commandpb
 		}
 	}
 	return nil
+}
+
+// compareSnapshot finds what the comparison of new rows cannot, such as a row that was changed in place.
+func (p *Pair) compareSnapshot(snapshot []byte) error {
+	twinSnapshot, err := p.twin.snapshot()
+	if err != nil || bytes.Equal(snapshot, twinSnapshot) {
+		return err
+	}
+	return errors.Join(errors.New("the twin has another snapshot"), p.compareRows())
 }
 
 func (p *Pair) compareRows() error {
@@ -142,6 +151,12 @@ type replica struct {
 
 func (r replica) apply(entry *raft.Log) []*commandpb.Result {
 	return r.fsm.Apply(entry).([]*commandpb.Result)
+}
+
+func (r replica) snapshot() ([]byte, error) {
+	var data bytes.Buffer
+	_, err := r.store.Snapshot().WriteTo(&data)
+	return data.Bytes(), err
 }
 
 func (r replica) rows() []proto.Message { return slices.Collect(r.store.Read().Rows()) }
