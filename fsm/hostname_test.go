@@ -114,3 +114,20 @@ func TestExtraPortsGetLabelsOnceAllServersKnowThem(t *testing.T) {
 		}
 	}
 }
+
+func TestAReservedLabelWaitsForTheFirstDeploymentOfItsApp(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.do(&commandpb.ProjectApply{Name: "blog", Apps: []string{"web"}}))
+	m.refused(errs.NotFound, m.do(&commandpb.LabelsReserve{App: shopRef(), Apps: []string{"web", "unknown"}}))
+	reserve := &commandpb.LabelsReserve{App: shopRef(), Apps: []string{"web", "api"}}
+	m.ok(m.do(reserve))
+	m.unchanged(m.do(reserve))
+	m.deploy("of blog", &apppb.Ref{Project: "blog", App: "web", Workspace: "default"}, nil)
+	m.deploy("of shop", shopRef(), nil)
+	if got := m.hostnames(&apppb.Ref{Project: "shop"}); got != "[api-shop web]" {
+		t.Errorf("the labels of the shop are %s", got)
+	}
+
+	m.ok(m.do(&commandpb.URLSettingsSet{Settings: &hostnamepb.Settings{Off: new(true)}}))
+	m.refused(errs.Conflict, m.do(reserve))
+}

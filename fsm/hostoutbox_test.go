@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,6 +14,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
+	"waypoint/errs"
 )
 
 func hostedAt(url, kind string) *gitpb.Source {
@@ -173,5 +175,17 @@ func TestAJobsStatusFollowsOnlyItsOwnRepositoryToAnotherURL(t *testing.T) {
 				t.Errorf("%s in version %d: %v", url, version, posts)
 			}
 		}
+	}
+}
+
+func TestAnAttemptPutsOffTheNextOneAndKeepsItsPost(t *testing.T) {
+	m := newHostedShop(t)
+	attempt := &commandpb.PostAttempt{Project: "shop", RetryAt: m.stampAt(m.now.Add(time.Minute))}
+	m.refused(errs.Conflict, m.lead(attempt))
+	m.ok(m.do(upFromGit("a")))
+	m.refused(errs.PermissionDenied, m.do(attempt))
+	m.ok(m.lead(attempt), "shop")
+	if box := m.store.Read().HostOutbox("shop"); len(box.GetQueue()) != 1 || !proto.Equal(box.GetRetryAt(), attempt.GetRetryAt()) {
+		t.Errorf("the outbox is %v", box)
 	}
 }

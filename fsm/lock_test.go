@@ -164,3 +164,27 @@ func TestARecoveryReleasesAllLocks(t *testing.T) {
 	m.hasLockKeys("db0", "", "/initialize=1")
 	m.refused(errs.NotFound, m.as("t-db0", lockPut("/leader", "a", 7)))
 }
+
+func TestEndingALeaseDeletesOnlyItsKeys(t *testing.T) {
+	for name, end := range map[string]func(*machine) *commandpb.Result{
+		"by its member": func(m *machine) *commandpb.Result { return m.as("t-db0", &commandpb.LockRevoke{Id: 1}) },
+		"by a runner": func(m *machine) *commandpb.Result {
+			return m.as(runnerToken, &commandpb.DatabaseRelease{Id: "db0", Lease: 1})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newShop(t).withLocks()
+			for _, token := range []string{"t-db0", "t-db1"} {
+				m.ok(m.as(token, &commandpb.LockGrant{Id: 1, Ttl: 20}))
+				m.ok(m.as(token, &commandpb.LockGrant{Id: 2, Ttl: 20}))
+				m.ok(m.as(token, lockPut("/leader", "a", 1)))
+				m.ok(m.as(token, lockPut("/member", "b", 2)))
+			}
+			m.ok(end(m))
+			m.hasLockKeys("db0", "", "/member=b")
+			m.hasLockKeys("db1", "", "/leader=a", "/member=b")
+			m.refused(errs.NotFound, m.as("t-db0", &commandpb.LockRevoke{Id: 1}))
+			m.unchanged(m.as(runnerToken, &commandpb.DatabaseRelease{Id: "db0", Lease: 1}))
+		})
+	}
+}

@@ -173,3 +173,32 @@ func TestOnlyPreviewsMadeAfterTheUpgradeNeedALogin(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheJobThatDeploysAPreviewPreparesIt(t *testing.T) {
+	m := newShop(t)
+	m.servesTag("v1", "wiki@sha256:1")
+	m.withRunner("shared")
+	configure := previewsFrom("default")
+	configure.Settings.Prepare, configure.Settings.PrepareApp = []string{"anonymize"}, "web"
+	m.ok(m.do(configure))
+	m.ok(m.do(openPull(1)))
+	preview := func() *previewpb.Preview { return m.store.Read().Preview("shop", "pr-1") }
+
+	m.ok(m.lead(&commandpb.JobAssign{Id: "copy", RunnerId: "shared"}))
+	m.refused(errs.PermissionDenied, m.as(commandpb.JobTokenID("copy", 1), &commandpb.PreviewPrepared{}))
+	m.ok(m.as(node1, &commandpb.JobFinish{Fence: fenceOf("copy", 1), State: jobpb.State_STATE_SUCCEEDED}))
+	m.ok(m.lead(&commandpb.PreviewAdvance{Project: "shop", Workspace: "pr-1", JobId: "unused"}))
+	m.duringJob(jobpb.Operation_OPERATION_UP, "default", func(token string) {
+		m.refused(errs.PermissionDenied, m.as(token, &commandpb.PreviewPrepared{}))
+	})
+	if preview().GetPrepared() {
+		t.Fatalf("before its deployment, the preview is %v", preview())
+	}
+
+	m.duringJob(jobpb.Operation_OPERATION_UP, "pr-1", func(token string) {
+		m.ok(m.as(token, &commandpb.PreviewPrepared{}), "pr-1")
+	})
+	if !preview().GetPrepared() {
+		t.Errorf("after its deployment, the preview is %v", preview())
+	}
+}
