@@ -126,30 +126,21 @@ func (o origin) machine(t *testing.T) *machine {
 	return m
 }
 
-// same applies the entries on two machines that begin like start, one of which
-// is replaced by its own snapshot after the first entry.
+// same applies the entries to a machine that begins like start, and to its twin, which is restored after the first entry.
 func same(t *testing.T, start origin, entries ...[]byte) {
-	steady, restored := start.machine(t), start.machine(t)
+	m := start.machine(t)
 	for n, data := range entries {
-		steady.index++
-		entry := &raft.Log{Index: steady.index, Term: term, Data: data}
-		want, got := steady.fsm.Apply(entry).([]*commandpb.Result), restored.fsm.Apply(entry).([]*commandpb.Result)
-		for i := range want {
-			if !proto.Equal(want[i], got[i]) {
-				t.Fatalf("command %d: %v on one machine, %v on the other", i, want[i], got[i])
-			}
-			if want[i].GetError().GetKind() == errs.Internal {
-				t.Fatalf("command %d failed inside: %v", i, want[i])
+		m.index++
+		results, err := m.pair.Apply(&raft.Log{Index: m.index, Term: term, Data: data})
+		must.NoError(t, err)
+		for i, result := range results {
+			if result.GetError().GetKind() == errs.Internal {
+				t.Fatalf("command %d failed inside: %v", i, result)
 			}
 		}
 		if n == 0 {
-			next := emptyMachine(t)
-			restored.restoreTo(next)
-			restored = next
+			must.NoError(t, m.pair.Restore())
 		}
-	}
-	if !bytes.Equal(steady.snapshot(), restored.snapshot()) {
-		t.Fatal("the snapshots differ")
 	}
 }
 
@@ -163,7 +154,7 @@ func BenchmarkApply(b *testing.B) {
 				for i := range commands {
 					commands[i] = m.by(userToken, &commandpb.TokenRevoke{Id: "none"})
 				}
-				m.apply(commands...)
+				m.fsm.Apply(m.entry(commands...))
 			}
 			b.ReportMetric(float64(b.N*size)/b.Elapsed().Seconds(), "commands/s")
 		})

@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/ids"
 	"waypoint/protocol"
 	"waypoint/test/must"
+	"waypoint/test/twin"
 )
 
 const (
@@ -41,6 +42,7 @@ type machine struct {
 	testing.TB
 	store *state.Store
 	fsm   *fsm.FSM
+	pair  *twin.Pair
 	index uint64
 	now   time.Time
 }
@@ -48,7 +50,8 @@ type machine struct {
 func emptyMachine(t testing.TB) *machine {
 	store := state.New()
 	logger := hclog.New(&hclog.LoggerOptions{Output: io.Discard})
-	return &machine{TB: t, store: store, fsm: fsm.New(store, logger), now: time.Unix(1_700_000_000, 0)}
+	original := fsm.New(store, logger)
+	return &machine{TB: t, store: store, fsm: original, pair: twin.New(original, store), now: time.Unix(1_700_000_000, 0)}
 }
 
 func newMachine(t testing.TB) *machine {
@@ -107,11 +110,19 @@ func (m *machine) entry(commands ...*commandpb.Command) *raft.Log {
 	return &raft.Log{Index: m.index, Term: term, Type: raft.LogCommand, Data: data}
 }
 
+// apply applies one entry with the commands, and fails the test if the twin does not agree.
 func (m *machine) apply(commands ...*commandpb.Command) []*commandpb.Result {
 	m.Helper()
-	results := m.fsm.Apply(m.entry(commands...)).([]*commandpb.Result)
+	if needsRestoredTwin(m.TB, commands) {
+		must.NoError(m, m.pair.Restore())
+	}
+	results, err := m.pair.Apply(m.entry(commands...))
+	must.NoError(m, err)
 	if len(results) != len(commands) {
 		m.Fatalf("%d results of %d commands", len(results), len(commands))
+	}
+	for i, result := range results {
+		countSuccess(m.TB, commands[i], result)
 	}
 	return results
 }

@@ -1,7 +1,6 @@
 package fsm_test
 
 import (
-	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -31,46 +30,45 @@ import (
 	"waypoint/internal/ids"
 )
 
-// Two machines that apply the same log return the same results and end with the
-// same state, byte for byte, although one is repeatedly restored from its own
-// snapshot.
+// A machine and its twin return the same results for random entries and have the
+// same state, although the twin is repeatedly restored from a snapshot.
 func TestSameLogResultsInSameState(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		steady, restored := newOldShop(t), emptyMachine(t)
+		m := newOldShop(byChance{t})
 		if rapid.Bool().Draw(r, "upgraded") {
-			steady = newShop(t).withMachines("m0", "m1").withStores("m0", "m1")
-			steady.withWorkspaceJobs()
-			steady.ok(steady.do(previewsFrom("")))
+			m = newShop(byChance{t}).withMachines("m0", "m1").withStores("m0", "m1")
+			m.withWorkspaceJobs()
+			m.ok(m.do(previewsFrom("")))
 		}
-		steady.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](drawer{r, steady}, "overlap", 1, 2, 3)))
-		steady.restoreTo(restored)
-		d := drawer{r, steady}
+		d := drawer{r, m}
+		m.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](d, "overlap", 1, 2, 3)))
 		for range rapid.IntRange(1, 25).Draw(r, "entries") {
-			steady.pass(time.Duration(rapid.IntRange(-5, 200).Draw(r, "seconds")) * time.Second)
+			if rapid.IntRange(0, 9).Draw(r, "restore") == 9 {
+				noError(r, m.pair.Restore())
+			}
+			m.pass(time.Duration(rapid.IntRange(-5, 200).Draw(r, "seconds")) * time.Second)
 			commands := make([]*commandpb.Command, rapid.IntRange(1, 6).Draw(r, "commands"))
 			for i := range commands {
 				commands[i] = d.command(commands[:i])
 			}
-			entry := steady.entry(commands...)
-			want, got := steady.fsm.Apply(entry).([]*commandpb.Result), restored.fsm.Apply(entry).([]*commandpb.Result)
-			for i := range want {
-				if !proto.Equal(want[i], got[i]) {
-					r.Fatalf("%v: %v on one machine, %v on the other", commands[i], want[i], got[i])
-				}
-				if want[i].GetError().GetKind() == errs.Internal {
-					r.Fatalf("%v fails inside: %v", commands[i], want[i])
+			results, err := m.pair.Apply(m.entry(commands...))
+			noError(r, err)
+			for i, result := range results {
+				if result.GetError().GetKind() == errs.Internal {
+					r.Fatalf("%v fails inside: %v", commands[i], result)
 				}
 			}
-			if rapid.IntRange(0, 9).Draw(r, "restore") == 0 {
-				next := emptyMachine(t)
-				restored.restoreTo(next)
-				restored = next
-			}
 		}
-		if !bytes.Equal(steady.snapshot(), restored.snapshot()) {
-			r.Fatal("the snapshots differ")
-		}
+		noError(r, m.pair.Restore())
 	})
+}
+
+// noError fails the example instead of the test, so that rapid can shrink the example.
+func noError(r *rapid.T, err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
 }
 
 // The generator is useful only if many of its commands succeed.
@@ -78,7 +76,7 @@ func TestRandomCommandsSucceedOftenEnough(t *testing.T) {
 	succeeded, kinds := 0, map[string]bool{}
 	const total = 3000
 	generator := rapid.Custom(func(r *rapid.T) []*commandpb.Command {
-		d := drawer{r, newShop(t)}
+		d := drawer{r, newShop(byChance{t})}
 		commands := make([]*commandpb.Command, 300)
 		for i := range commands {
 			commands[i] = d.command(commands[:i])
@@ -86,7 +84,7 @@ func TestRandomCommandsSucceedOftenEnough(t *testing.T) {
 		return commands
 	})
 	for seed := range total / 300 {
-		m := newShop(t).withLocks().withVolume()
+		m := newShop(byChance{t}).withLocks().withVolume()
 		for _, command := range generator.Example(seed) {
 			result := m.apply(command)[0]
 			if result.GetError().GetKind() == errpb.Kind_KIND_UNSPECIFIED {
