@@ -71,18 +71,16 @@ func (p *Pair) Apply(entry *raft.Log) ([]*commandpb.Result, error) {
 
 // Restore replaces the twin by a snapshot of the original now. The next entry then shows
 // whether its commands depend on anything that a snapshot lacks.
-// Restore returns an error if the snapshot differs from that of the twin that it replaces.
+// Like Compare, it returns an error if the twin that it replaces has another snapshot.
 func (p *Pair) Restore() error {
 	snapshot, err := p.original.snapshot()
 	if err != nil {
 		return err
 	}
-	clear(p.equal)
-	if !p.isBehind() {
-		if err := p.compareSnapshot(snapshot); err != nil {
-			return err
-		}
+	if err := p.compareSnapshot(snapshot); err != nil {
+		return err
 	}
+	clear(p.equal)
 	p.twin.fsm = fsm.New(p.twin.store, hclog.NewNullLogger())
 	if err := p.twin.store.Restore(bytes.NewReader(snapshot)); err != nil {
 		return err
@@ -90,6 +88,16 @@ func (p *Pair) Restore() error {
 	p.applied = 0
 	p.meta = p.original.meta()
 	return nil
+}
+
+// Compare returns an error if the snapshots of the two state machines differ.
+// It finds what Apply cannot, such as a row that was changed in place.
+func (p *Pair) Compare() error {
+	snapshot, err := p.original.snapshot()
+	if err != nil {
+		return err
+	}
+	return p.compareSnapshot(snapshot)
 }
 
 // isBehind reports whether the caller has changed the original's store since the last entry.
@@ -113,12 +121,15 @@ func (p *Pair) compareResults(entry *raft.Log, results, twinResults []*commandpb
 	return nil
 }
 
-// compareSnapshot finds what the comparison of new rows cannot, such as a row that was changed in place.
 func (p *Pair) compareSnapshot(snapshot []byte) error {
+	if p.isBehind() {
+		return nil
+	}
 	twinSnapshot, err := p.twin.snapshot()
 	if err != nil || bytes.Equal(snapshot, twinSnapshot) {
 		return err
 	}
+	clear(p.equal)
 	return errors.Join(errors.New("the twin has another snapshot"), p.compareRows())
 }
 
