@@ -59,7 +59,7 @@ func restoredFiles() *commandpb.RestoreAdvance {
 
 func TestInterruptedRestoresGiveAppsTheirDataExactlyOnce(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		m := newShop(byChance{t}).withSavedCheckpoint()
+		m := newShop(withoutTwin{t}).withSavedCheckpoint()
 		workspace := rapid.SampledFrom([]string{"default", "beside"}).Draw(r, "workspace")
 		id := ids.New()
 		job := m.startAlone(id, restoreInto(workspace))

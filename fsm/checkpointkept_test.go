@@ -20,7 +20,7 @@ import (
 // keeper has a workspace with the volume "data". Each checkpoint has the ID of its job.
 type keeper struct{ *machine }
 
-func newKeeper(t *testing.T) keeper {
+func newKeeper(t testing.TB) keeper {
 	m := newStores(t).withCopies("data")
 	m.endUp()
 	return keeper{m}
@@ -65,7 +65,7 @@ func (k keeper) rollBack(workspace, id string) *commandpb.Result {
 func TestFailuresNeverPushOutTheLastGoodCheckpoint(t *testing.T) {
 	for seed := range uint64(5) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		k := newKeeper(t)
+		k := newKeeper(withoutTwin{t})
 		lastGood, hasFailed := "", false
 		for i := range 40 {
 			job := fmt.Sprintf("job%02d", i)

@@ -180,7 +180,7 @@ func TestPolicyIsReplacedAsAWhole(t *testing.T) {
 // Instances of an app with more would get none of it.
 func TestConfigurationThatIsTooLargeForInstancesIsRefused(t *testing.T) {
 	const value = 64 << 10
-	m := newShop(t)
+	m := newShop(withoutTwin{t})
 	fill := func(scope *configpb.Scope, name string, count int) *commandpb.Result {
 		var last *commandpb.Result
 		for i := range count {

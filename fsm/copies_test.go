@@ -43,7 +43,7 @@ func (m *machine) reportStore(name string) {
 	m.ok(m.as(m.store.Read().Machine(name).GetTokenId(), &commandpb.MachineReport{Facts: facts}))
 }
 
-func newStores(t *testing.T) *machine {
+func newStores(t testing.TB) *machine {
 	return newShop(t).withMachines("a", "b", "c").withStores("a", "b", "c")
 }
 

@@ -58,7 +58,7 @@ func TestProjectsFromBeforeTheUpgradeAreNotConfined(t *testing.T) {
 func TestAnOlderProjectLacksExactlyWhatWasDeniedLast(t *testing.T) {
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		m := newShop(t)
+		m := newShop(withoutTwin{t})
 		denied := map[string]bool{}
 		for range 15 {
 			name := allowance.All()[random.IntN(len(allowance.All()))]

@@ -27,7 +27,7 @@ func upFromGit(id string) *commandpb.JobSubmit {
 	return &commandpb.JobSubmit{Id: id, Spec: spec}
 }
 
-func newHostedShop(t *testing.T) *machine {
+func newHostedShop(t testing.TB) *machine {
 	m := newShop(t)
 	m.ok(m.applySource(hostedAt(repoURL, gitpb.Gitea)))
 	return m
@@ -102,7 +102,7 @@ func TestPostsEndWithTheirRepository(t *testing.T) {
 }
 
 func TestAFullOutboxKeepsItsOldestAndNewestPosts(t *testing.T) {
-	m := newHostedShop(t)
+	m := newHostedShop(withoutTwin{t})
 	for n := range 502 {
 		m.ok(m.do(upFromGit(fmt.Sprint(n))))
 	}

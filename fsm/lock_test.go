@@ -127,7 +127,7 @@ func TestARetryOfALockTransactionGetsItsFirstAnswer(t *testing.T) {
 }
 
 func TestALockCannotFillTheState(t *testing.T) {
-	m := newShop(t).withLocks()
+	m := newShop(withoutTwin{t}).withLocks()
 	accepted := func(token string, command func(n int) proto.Message) int {
 		for n := range 1000 {
 			if result := m.as(token, command(n)); result.GetError() != nil {

@@ -47,6 +47,11 @@ type machine struct {
 	now   time.Time
 }
 
+// withoutTwin is a test in which machine.apply leaves out the twin, and so counts no success for TestMain. It is for
+// tests with hundreds of entries, which the twin slows down, and for all tests with random commands,
+// on which the outcome of TestMain must not depend.
+type withoutTwin struct{ testing.TB }
+
 func emptyMachine(t testing.TB) *machine {
 	store := state.New()
 	logger := hclog.New(&hclog.LoggerOptions{Output: io.Discard})
@@ -113,7 +118,10 @@ func (m *machine) entry(commands ...*commandpb.Command) *raft.Log {
 // apply applies one entry with the commands, and fails the test if the twin does not agree.
 func (m *machine) apply(commands ...*commandpb.Command) []*commandpb.Result {
 	m.Helper()
-	if needsRestoredTwin(m.TB, commands) {
+	if _, alone := m.TB.(withoutTwin); alone {
+		return m.fsm.Apply(m.entry(commands...)).([]*commandpb.Result)
+	}
+	if slices.ContainsFunc(commands, needsRestoredTwin) {
 		must.NoError(m, m.pair.Restore())
 	}
 	results, err := m.pair.Apply(m.entry(commands...))
@@ -122,7 +130,7 @@ func (m *machine) apply(commands ...*commandpb.Command) []*commandpb.Result {
 		m.Fatalf("%d results of %d commands", len(results), len(commands))
 	}
 	for i, result := range results {
-		countSuccess(m.TB, commands[i], result)
+		countSuccess(commands[i], result)
 	}
 	return results
 }

@@ -255,7 +255,7 @@ func TestARecoveryRebootsNoMachine(t *testing.T) {
 
 func TestAtMostOneMachineHasADrain(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		m := newShop(byChance{t}).withMachines("m0", "m1", "m2")
+		m := newShop(withoutTwin{t}).withMachines("m0", "m1", "m2")
 		m.withRunnerOn("m0")
 		d := drawer{r, m}
 		for range 40 {

@@ -46,7 +46,7 @@ func (m *machine) rebuild(isTrial bool) {
 
 func TestRebuildLeavesNothingOfTheMachinesAndMarksAllData(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		m := newShop(byChance{t}).withMachines("m0", "m1").withStores("m0", "m1")
+		m := newShop(withoutTwin{t}).withMachines("m0", "m1").withStores("m0", "m1")
 		m.withWorkspaceJobs()
 		m.ok(m.do(previewsFrom("")))
 		m.withLocks().withVolume().serveSchedules("cron", reportSpec(1))

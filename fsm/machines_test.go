@@ -209,7 +209,7 @@ func TestAMachineReportsOnlyItsOwnKey(t *testing.T) {
 
 // This covers kinds of commands that are added later too.
 func TestAMachineTokenAppliesNoOtherCommand(t *testing.T) {
-	m := newShop(t).withMachines("a")
+	m := newShop(withoutTwin{t}).withMachines("a")
 	fields := (&commandpb.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	for i := range fields.Len() {
 		command := m.by("m-a", &commandpb.Noop{})

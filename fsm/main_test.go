@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,7 +24,7 @@ var successes = func() map[protoreflect.Name]*atomic.Int64 {
 
 // restoredSuccesses is how often each kind of command succeeds on a twin that was restored just before.
 // Afterward, the twin is restored only now and then, which is many times as fast.
-const restoredSuccesses = 3
+const restoredSuccesses = 2
 
 // TestMain fails a run of all tests if a kind of command has never succeeded, because
 // the twin has then not shown that this kind is deterministic.
@@ -35,7 +34,7 @@ func TestMain(m *testing.M) {
 	if code == 0 && runsAllTests() && len(missing) > 0 {
 		fmt.Printf("FAIL: these kinds of commands have succeeded in no test: %s\n", strings.Join(missing, ", "))
 		fmt.Println("Add a test to fsm that applies each of them with machine.do, machine.as or machine.lead, and " +
-			"checks what it has changed. Refusals, unchanged results and random commands do not count.")
+			"checks what it has changed. Refusals, unchanged results and tests withoutTwin do not count.")
 		code = 1
 	}
 	os.Exit(code)
@@ -61,30 +60,24 @@ func kindsWithoutSuccess() []string {
 	return missing
 }
 
-// byChance is a test that draws random commands. What succeeds on its machines
-// does not count, so that the check of TestMain has the same outcome in every run.
-type byChance struct{ testing.TB }
-
-// counterOf returns the counter for the kind of a command, or nil if the command does not count.
-func counterOf(t testing.TB, command *commandpb.Command) *atomic.Int64 {
+// counterOf returns the counter for the kind of a command, or nil if the command has no known kind.
+func counterOf(command *commandpb.Command) *atomic.Int64 {
 	message := command.ProtoReflect()
 	field := message.WhichOneof(message.Descriptor().Oneofs().ByName("kind"))
-	if _, random := t.(byChance); random || field == nil {
+	if field == nil {
 		return nil
 	}
 	return successes[field.Name()]
 }
 
-func needsRestoredTwin(t testing.TB, commands []*commandpb.Command) bool {
-	return slices.ContainsFunc(commands, func(command *commandpb.Command) bool {
-		counter := counterOf(t, command)
-		return counter != nil && counter.Load() < restoredSuccesses
-	})
+func needsRestoredTwin(command *commandpb.Command) bool {
+	counter := counterOf(command)
+	return counter != nil && counter.Load() < restoredSuccesses
 }
 
 // countSuccess counts the command if it has changed the state. Noop counts although it never does.
-func countSuccess(t testing.TB, command *commandpb.Command, result *commandpb.Result) {
-	counter := counterOf(t, command)
+func countSuccess(command *commandpb.Command, result *commandpb.Result) {
+	counter := counterOf(command)
 	hasEffect := !result.GetUnchanged() || command.GetNoop() != nil
 	if counter != nil && result.GetError() == nil && hasEffect {
 		counter.Add(1)

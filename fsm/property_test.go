@@ -34,14 +34,15 @@ import (
 // same state, although the twin is repeatedly restored from a snapshot.
 func TestSameLogResultsInSameState(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		m := newOldShop(byChance{t})
+		m := newOldShop(withoutTwin{t})
 		if rapid.Bool().Draw(r, "upgraded") {
-			m = newShop(byChance{t}).withMachines("m0", "m1").withStores("m0", "m1")
+			m = newShop(withoutTwin{t}).withMachines("m0", "m1").withStores("m0", "m1")
 			m.withWorkspaceJobs()
 			m.ok(m.do(previewsFrom("")))
 		}
 		d := drawer{r, m}
 		m.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](d, "overlap", 1, 2, 3)))
+		// The twin joins here, from a snapshot.
 		for range rapid.IntRange(1, 25).Draw(r, "entries") {
 			if rapid.IntRange(0, 9).Draw(r, "restore") == 9 {
 				noError(r, m.pair.Restore())
@@ -59,7 +60,7 @@ func TestSameLogResultsInSameState(t *testing.T) {
 				}
 			}
 		}
-		noError(r, m.pair.Restore())
+		noError(r, m.pair.Compare())
 	})
 }
 
@@ -76,7 +77,7 @@ func TestRandomCommandsSucceedOftenEnough(t *testing.T) {
 	succeeded, kinds := 0, map[string]bool{}
 	const total = 3000
 	generator := rapid.Custom(func(r *rapid.T) []*commandpb.Command {
-		d := drawer{r, newShop(byChance{t})}
+		d := drawer{r, newShop(withoutTwin{t})}
 		commands := make([]*commandpb.Command, 300)
 		for i := range commands {
 			commands[i] = d.command(commands[:i])
@@ -84,7 +85,7 @@ func TestRandomCommandsSucceedOftenEnough(t *testing.T) {
 		return commands
 	})
 	for seed := range total / 300 {
-		m := newShop(byChance{t}).withLocks().withVolume()
+		m := newShop(withoutTwin{t}).withLocks().withVolume()
 		for _, command := range generator.Example(seed) {
 			result := m.apply(command)[0]
 			if result.GetError().GetKind() == errpb.Kind_KIND_UNSPECIFIED {

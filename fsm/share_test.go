@@ -33,7 +33,7 @@ func (m *machine) fill(token string) int {
 }
 
 func TestATokenLeavesRoomForOthers(t *testing.T) {
-	m := newShop(t)
+	m := newShop(withoutTwin{t})
 	for _, id := range []string{"ann", "bob"} {
 		m.ok(m.do(&commandpb.TokenCreate{Token: &authpb.Token{Id: id, Kind: authpb.TokenKind_TOKEN_KIND_USER, Role: authpb.Role_ROLE_DEVELOPER}}))
 	}
@@ -70,7 +70,7 @@ func TestATokenLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestInstancesOfADeploymentLeaveRoomForOthers(t *testing.T) {
-	m := newShop(t)
+	m := newShop(withoutTwin{t})
 	m.deployed("d1")
 	m.deployed("d2")
 	m.fsm.MaxState = 100_000

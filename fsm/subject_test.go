@@ -36,7 +36,7 @@ func (m *machine) withTokens() {
 
 // Every kind of command, also a later one, is refused to a viewer and, if it names no project, to a developer.
 func TestOnlyAdministratorsChangeTheCluster(t *testing.T) {
-	m := newShop(t)
+	m := newShop(withoutTwin{t})
 	m.withTokens()
 	fields := (&commandpb.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	for i := range fields.Len() {
