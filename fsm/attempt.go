@@ -117,24 +117,45 @@ func maxAttempts(spec *jobpb.Spec) uint32 {
 func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	if to != jobpb.State_STATE_SUCCEEDED {
 		endAttempt(o, row, failure)
-		recordBackupFailure(o, row.GetSpec(), failure)
 	}
 	row.State = to
 	row.Error = failure
 	row.EndedAt = o.now
 	row.Credential = nil
 	state.Put(o.WriteTx, row)
-	announceJob(o, row)
-	revertAfter(o, row)
-	settleUpgradeAfter(o, row)
-	dropSnapshotsOf(o, row)
-	dropEarlierBackups(o, row)
-	dropEarlierReads(o, row)
-	recordRestoreTest(o, row)
-	recordImageJob(o, row)
-	finishRestoreByDeployment(o, row)
-	finishImport(o, row)
-	releaseCheckpointOf(o, row)
+	afterJob(o, row, jobpb.State_STATE_RUNNING)
+}
+
+// afterJob does all that follows the end of a job, which was queued or running until now. A queued job may have had an
+// earlier attempt.
+func afterJob(o *op, ended *jobpb.Job, was jobpb.State) {
+	hasRun := was == jobpb.State_STATE_RUNNING
+	cleansUp := hasRun || o.active(nodeVersion7)
+	hooks := []struct {
+		run     func(*op, *jobpb.Job)
+		applies bool
+	}{
+		{recordBackupFailure, hasRun},
+		{announceJob, true},
+		{revertAfter, true},
+		{settleUpgradeAfter, true},
+		{dropSnapshotsOf, cleansUp},
+		{dropEarlierBackups, hasRun},
+		{dropEarlierReads, hasRun},
+		{noteUpload, hasRun},
+		{recordRestoreTest, true},
+		{recordImageJob, true},
+		{finishRestoreByDeployment, hasRun},
+		{finishImport, hasRun},
+		{releaseCheckpointOf, true},
+		{cancelStalledUploads, true},
+		{beginPostponedDrain, true},
+	}
+	for _, hook := range hooks {
+		if hook.applies {
+			hook.run(o, ended)
+		}
+	}
 }
 
 // endAttempt fails the unfinished operations of the job's current attempt.

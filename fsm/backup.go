@@ -26,7 +26,7 @@ func checkBackupJob(o *op, spec *jobpb.Spec) error {
 		return errs.New(errs.PermissionDenied, "a limited token cannot back up a workspace on a runner of its choice: "+
 			`ask an admin to start "waypoint runner agent"`)
 	}
-	if obstacle := o.SavingObstacle(spec.GetProject(), spec.GetWorkspace()); obstacle != "" {
+	if obstacle := o.BackupRefusal(state.WorkspaceOf(spec)); obstacle != "" {
 		return errs.New(errs.Conflict, "%s", obstacle)
 	}
 	if o.WorkspaceContents(spec.GetProject(), spec.GetWorkspace()).IsEmpty() {

@@ -108,17 +108,19 @@ func recordVolumeOfRestore(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoi
 }
 
 // finishRestoreByDeployment ends a restore whose last apps a job has deployed from the project's files, as apps without
-// recipes need. The workspace has no backups until then.
+// recipes need. The workspace has no backups until then. Apps that the project no longer has do not count.
 func finishRestoreByDeployment(o *op, ended *jobpb.Job) {
 	project, workspace := ended.GetSpec().GetProject(), ended.GetSpec().GetWorkspace()
 	r := proto.CloneOf(o.WorkspaceRestore(project, workspace))
 	if !ended.GetSpec().Deploys() || r.GetPhase() != projectpb.Restore_PHASE_DEPLOYING || r.Lacking() != "" {
 		return
 	}
-	for _, app := range o.Checkpoint(r.GetCheckpointId()).GetApps() {
-		if o.ServingDeployment(&apppb.Ref{Project: project, App: app.GetName(), Workspace: workspace}) == nil {
-			return
-		}
+	isDown := func(app *checkpointpb.App) bool {
+		return o.ServingDeployment(&apppb.Ref{Project: project, App: app.GetName(), Workspace: workspace}) == nil
+	}
+	hasDeployedAll := o.active(nodeVersion7) && deploysAll(ended.GetSpec()) && ended.GetState() == jobpb.State_STATE_SUCCEEDED
+	if !hasDeployedAll && slices.ContainsFunc(o.Checkpoint(r.GetCheckpointId()).GetApps(), isDown) {
+		return
 	}
 	r.Phase = projectpb.Restore_PHASE_DONE
 	putRestore(o, project, r)
@@ -126,14 +128,6 @@ func finishRestoreByDeployment(o *op, ended *jobpb.Job) {
 
 func errUnrestored(project string, r *projectpb.Restore) error {
 	return errs.New(errs.Conflict, "%s", r.Advice(project))
-}
-
-// checkRestored refuses to use a workspace that waits for its data.
-func checkRestored(o *op, project, workspace string) error {
-	if o.Unrestored(project, workspace) {
-		return errUnrestored(project, o.WorkspaceRestore(project, workspace))
-	}
-	return nil
 }
 
 // checkNotLacking refuses an empty volume in the place of one that a restore could not bring back.
@@ -161,17 +155,6 @@ func checkDatabaseNotLost(o *op, db *databasepb.Database) error {
 func errLost(project string, r *projectpb.Restore) error {
 	return errs.New(errs.Conflict, "the restored backup lacks %s, which the lost cluster had: to go on without that data, "+
 		`run "waypoint backup restore -project=%s -workspace=%s -start-empty"`, r.Lost(), project, r.GetWorkspace())
-}
-
-// checkJobAwaitsRestore refuses a user's job that would start apps or back up files in a workspace that waits for its
-// data. Other such jobs fail when they record a deployment, a database or a volume.
-func checkJobAwaitsRestore(o *op, spec *jobpb.Spec) error {
-	usesData := spec.NeedsAppsAwake() || spec.AboutVolume() || (spec.ServesFiles() && spec.GetFiles().Writes())
-	helps := spec.RestoresWorkspace() || spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY
-	if o.caller.token == nil || !usesData || helps {
-		return nil
-	}
-	return checkRestored(o, spec.GetProject(), spec.GetWorkspace())
 }
 
 // awaitsRedeployment reports whether the calling job restores an app, which therefore keeps its ports, the rules of its

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
-	"waypoint/api/authpb"
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
@@ -43,18 +42,13 @@ func isUnused(o *op, project, workspace string) bool {
 	return o.WorkspaceContents(project, workspace).IsEmpty() && len(o.Checkpoints(project, workspace)) == 0
 }
 
-// checkJobBesideTest keeps users' work out of the fork of a test, and the leader's removal out of users' workspaces.
-func checkJobBesideTest(o *op, spec *jobpb.Spec) error {
+// checkRemovesTest keeps the leader's removal of a test out of users' workspaces.
+func checkRemovesTest(o *op, spec *jobpb.Spec) error {
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
 	destroys := spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
-	isTest := o.IsTest(project, workspace)
 	isRemoval := destroys && o.command.GetTokenId() == "" && strings.HasPrefix(workspace, jobpb.TestPrefix)
-	switch {
-	case isRemoval && !isTest && o.Preview(project, workspace) == nil && o.active(nodeVersion6):
+	if isRemoval && !o.IsTest(project, workspace) && o.Preview(project, workspace) == nil && o.active(nodeVersion6) {
 		return errs.New(errs.Conflict, "workspace %s is not that of a test", workspace)
-	case isTest && !destroys && !spec.GetRehearsal() && o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER:
-		return errs.New(errs.Conflict, "workspace %s tests a backup or an update, and is removed afterward: "+
-			`for a copy that stays, use "waypoint backup restore -as=NAME" or "waypoint workspace fork"`, workspace)
 	}
 	return nil
 }

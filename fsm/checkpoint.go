@@ -24,12 +24,14 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	switch {
 	case source == "" || row.GetWorkspace() != source || row.GetProject() != job.GetSpec().GetProject():
 		return nil, errs.New(errs.PermissionDenied, "only a job that backs up, forks or changes a workspace takes its checkpoints")
-	case o.Update(row.GetProject(), source) != nil && o.UpdateOf(job) == nil:
-		return nil, errs.New(errs.Conflict, "workspace %s is being updated: try again when that has ended", source)
 	case row.GetId() == "" || o.Checkpoint(row.GetId()) != nil:
 		return nil, errs.New(errs.AlreadyExists, "checkpoint id %q is empty or already in use", row.GetId())
 	}
-	if err := checkRestored(o, row.GetProject(), source); err != nil {
+	var own []state.Condition
+	if o.UpdateOf(job) != nil {
+		own = append(own, state.Updating)
+	}
+	if err := checkConditions(o, state.WorkspaceOf(row), state.ActionCheckpoint, own...); err != nil {
 		return nil, err
 	}
 	if job.GetSpec().KeepsCheckpoint() {

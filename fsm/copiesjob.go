@@ -12,6 +12,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/access"
 )
@@ -131,6 +132,7 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 		ProjectGeneration: o.Predecessor(spec.GetProject()).NextGeneration(),
 		Options:           options,
 		Writer:            c.GetRequest().GetWriter(),
+		AwaitsUpload:      o.active(nodeVersion7) && spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_CREATE,
 	}
 	if source := c.GetRequest().GetFillSource(); source != "" {
 		if v.GetWriter() == "" {
@@ -189,7 +191,8 @@ func checkTakesNoPlace(o *op, v *copiespb.Volume) error {
 	if v.GetFill() != nil && o.RestoreMadeBy(o.caller.job).GetPhase() == projectpb.Restore_PHASE_INCOMPLETE {
 		return nil
 	}
-	if err := cmp.Or(checkRestored(o, project, workspace), checkNotLacking(o, project, workspace, v.GetName())); err != nil {
+	conditions := checkConditions(o, state.WorkspaceOf(v), state.ActionCreateVolume)
+	if err := cmp.Or(conditions, checkNotLacking(o, project, workspace, v.GetName())); err != nil {
 		return err
 	}
 	spec := o.caller.job.GetSpec()

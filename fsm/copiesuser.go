@@ -1,12 +1,15 @@
 package fsm
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -121,9 +124,10 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	if update := o.Update(v.GetProject(), v.GetWorkspace()); update != nil && o.caller.job == nil {
-		return nil, errs.New(errs.Conflict, `job %s holds the workspace for an update: see "waypoint status"`,
-			update.GetJobId())
+	if o.caller.job == nil { // The only job that may send the command is that of an update.
+		if err := checkConditions(o, state.WorkspaceOf(v), state.ActionSetVolumeBack); err != nil {
+			return nil, err
+		}
 	}
 	if c.GetSnapshotId() == "" || handover.FindSnapshot(v, c.GetSnapshotId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "snapshot id %q is empty or already in use", c.GetSnapshotId())
@@ -166,15 +170,23 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 		}
 		return nil
 	}
-	for _, d := range o.Deployments(&apppb.Ref{Project: v.GetProject(), Workspace: v.GetWorkspace()}, false, 0) {
-		if mounts(d, v.GetId()) {
-			return errs.New(errs.Conflict, "v%d of app %s mounts volume %s: destroy it first with "+
-				"\"waypoint destroy -app=%[2]s -deployment=v%[1]d\"",
-				d.GetSequence(), d.GetApp().GetApp(), v.GetName())
-		}
+	if d := mountedBy(o, v); d != nil {
+		return errs.New(errs.Conflict, "v%d of app %s mounts volume %s: destroy it first with "+
+			"\"waypoint destroy -app=%[2]s -deployment=v%[1]d\"",
+			d.GetSequence(), d.GetApp().GetApp(), v.GetName())
 	}
-	if update := o.Update(v.GetProject(), v.GetWorkspace()); update != nil {
+	// Release 0.4 has other words for this refusal, which the state remembers.
+	if update := o.Update(v.GetProject(), v.GetWorkspace()); update != nil && !o.active(nodeVersion7) {
 		return errs.New(errs.Conflict, "job %s may have to set volume %s back: wait for it", update.GetJobId(), v.GetName())
+	}
+	// A restore or a fork may need a new volume in the place of one that is lost or half filled.
+	var except []state.Condition
+	isRestored := slices.Contains(o.WorkspaceRestore(v.GetProject(), v.GetWorkspace()).GetVolumes(), v.GetName())
+	if (v.GetFill() != nil || !o.IsInUse(v)) && !isRestored {
+		except = []state.Condition{state.Restoring, state.Forking}
+	}
+	if err := checkConditions(o, state.WorkspaceOf(v), state.ActionRemoveVolume, except...); err != nil {
+		return err
 	}
 	for _, job := range o.JobsOfProject(v.GetProject()) {
 		spec := job.GetSpec()
@@ -183,6 +195,16 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 		if isAboutIt && !state.JobEnded(job) {
 			return errs.New(errs.Conflict, "job %s works on volume %s: wait for it, or cancel it",
 				job.GetId(), v.GetName())
+		}
+	}
+	return nil
+}
+
+// mountedBy returns a deployment that mounts a volume, or nil.
+func mountedBy(o *op, v *copiespb.Volume) *deploymentpb.Deployment {
+	for _, d := range o.Deployments(&apppb.Ref{Project: v.GetProject(), Workspace: v.GetWorkspace()}, false, 0) {
+		if mounts(d, v.GetId()) {
+			return d
 		}
 	}
 	return nil

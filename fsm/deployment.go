@@ -80,10 +80,11 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if err := o.checkFence(d.GetFence()); err != nil {
 		return err
 	}
-	if err := checkForkComplete(o, d.GetApp().GetProject(), d.GetApp().GetWorkspace()); err != nil {
-		return err
+	var own []state.Condition
+	if mayEndImport(o, o.caller.job.GetSpec()) {
+		own = append(own, state.Importing)
 	}
-	if err := checkImported(o, d.GetApp()); err != nil {
+	if err := checkConditions(o, state.WorkspaceOf(d.GetApp()), state.ActionStartApp, own...); err != nil {
 		return err
 	}
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {

@@ -93,7 +93,7 @@ func checkForkSource(o *op, spec *jobpb.Spec) error {
 	if spec.GetFork().GetAt() != nil && o.IsDisposable(project, from) {
 		return errs.New(errs.Invalid, "workspace %s is a fork or a preview, and so has no backups: leave out -at", from)
 	}
-	return checkForkComplete(o, project, from)
+	return checkConditions(o, state.WorkspaceRef{Project: project, Workspace: from}, state.ActionFork)
 }
 
 // checkForkTarget refuses a workspace that has anything but variables, unless it is the same fork, unfinished.
@@ -104,7 +104,7 @@ func checkForkTarget(o *op, spec *jobpb.Spec) error {
 		if old.GetFrom() == work.GetFrom() && proto.Equal(old.GetAt(), work.GetAt()) {
 			return nil
 		}
-		return errUnfinishedFork(old)
+		return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(old))
 	}
 	contents.Variables = nil
 	if contents.IsEmpty() {
@@ -113,21 +113,6 @@ func checkForkTarget(o *op, spec *jobpb.Spec) error {
 	return errs.New(errs.AlreadyExists, "workspace %s exists, and a fork never replaces one: "+
 		`choose another name, or run "waypoint workspace destroy %[1]s". It has %s`,
 		spec.GetWorkspace(), strings.Join(contents.Describe(), "; "))
-}
-
-// checkForkComplete refuses to use a workspace that has only a part of the data of its source or of its backup.
-func checkForkComplete(o *op, project, workspace string) error {
-	if err := checkRestored(o, project, workspace); err != nil {
-		return err
-	}
-	if fork := o.Fork(project, workspace); fork != nil && !fork.GetComplete() {
-		return errUnfinishedFork(fork)
-	}
-	return nil
-}
-
-func errUnfinishedFork(fork *projectpb.Fork) error {
-	return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
 }
 
 // forkOfJob returns a copy of the row of the fork that the calling job has begun.
@@ -246,7 +231,7 @@ func checkDisposable(o *op, db *databasepb.Database) error {
 	case o.caller.job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK:
 		return nil
 	}
-	return checkForkComplete(o, project, workspace)
+	return checkConditions(o, state.WorkspaceOf(db.GetApp()), state.ActionCreateDatabase)
 }
 
 // keepRestrictions gives the new rules of an app in a fork its former password and networks, unless they restrict

@@ -6,21 +6,18 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
 
-// This file keeps apps from starting on a part of an imported site, and an import from replacing data that has served.
+// This file records imports, and keeps an import from replacing data that has served.
 
 // admitToImport checks a new job of an import, and records what the job begins.
 func admitToImport(o *op, spec *jobpb.Spec) error {
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
 	switch {
-	case spec.GetImport() == nil && spec.Deploys(): // The job would keep a checkpoint of a part of the data.
-		return checkImported(o, &apppb.Ref{Project: project, Workspace: workspace})
 	case spec.GetImport() == nil || !o.active(nodeVersion6):
 		return nil
 	case isCausedByLimitedToken(o, spec):
@@ -29,7 +26,7 @@ func admitToImport(o *op, spec *jobpb.Spec) error {
 		return beginImport(o, spec)
 	case spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK:
 		return beginImportTrial(o, spec)
-	case o.Fork(project, workspace).IsImportTrial():
+	case state.PurposeOf(o.Fork(project, workspace)) == state.ForImportTrial:
 		return nil
 	}
 	return checkImporting(o, spec)
@@ -67,6 +64,9 @@ func beginImport(o *op, spec *jobpb.Spec) error {
 		row.Imports = append(row.Imports, &projectpb.Import{Workspace: workspace, Source: spec.GetImport().GetSource()})
 		state.Put(o.WriteTx, row)
 	case len(has.GetApps()) > 0 && !has.GetImport().GetFinished():
+		if obstacle := o.Obstacle(state.WorkspaceOf(spec), state.ActionDeploy); obstacle.EndsWithUp {
+			return errs.New(errs.Conflict, "%s", obstacle.Reason)
+		}
 		return errs.New(errs.Conflict, "an interrupted import has started %s here: to give up what was written since, "+
 			`run "waypoint destroy -project=%s", and repeat the command`, strings.Join(has.GetApps(), ", "), project)
 	}
@@ -89,25 +89,19 @@ func beginImportTrial(o *op, spec *jobpb.Spec) error {
 	return nil
 }
 
-// checkImported refuses a deployment on data that is still being copied.
-func checkImported(o *op, ref *apppb.Ref) error {
-	record := o.Project(ref.GetProject()).Import(ref.GetWorkspace())
-	if record == nil || record.GetFinished() || o.caller.job.GetSpec().GetImport() != nil {
-		return nil
-	}
-	return errs.New(errs.Conflict, `the workspace does not have all data of its old host yet: `+
-		`run "waypoint import -finish %s", or give the import up with "waypoint workspace destroy %s"`,
-		record.GetSource(), ref.GetWorkspace())
+// mayEndImport reports whether a job that was accepted during an import may deploy apps: see checkJobConditions.
+func mayEndImport(o *op, spec *jobpb.Spec) bool {
+	return spec.GetImport() != nil || (o.active(nodeVersion7) && deploysAll(spec))
 }
 
 // finishImport ends an import when its job has deployed all apps, even if its command is gone by then.
 func finishImport(o *op, job *jobpb.Job) {
 	spec := job.GetSpec()
-	if spec.GetImport() == nil || !spec.Deploys() || job.GetState() != jobpb.State_STATE_SUCCEEDED {
+	if !mayEndImport(o, spec) || !spec.Deploys() || job.GetState() != jobpb.State_STATE_SUCCEEDED {
 		return
 	}
 	row := proto.CloneOf(o.Project(spec.GetProject()))
-	if record := row.Import(spec.GetWorkspace()); record != nil {
+	if record := row.Import(spec.GetWorkspace()); record != nil && !record.GetFinished() {
 		record.Finished = true
 		state.Put(o.WriteTx, row)
 	}

@@ -31,13 +31,15 @@ func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
 }
 
 func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Result, error) {
-	if err := cmp.Or(checkSpec(o, c), checkTrialOnlyReads(o, c.GetSpec())); err != nil {
+	if err := checkSpec(o, c); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(checkRunnersJob(o, c.GetSpec()), checkConfinedJob(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkJobStaysInside(o, c.GetSpec()), checkJobAwaitsRestore(o, c.GetSpec())); err != nil {
+	// A test and an import refuse only new jobs, and not a submission that is repeated.
+	conditions := checkJobConditions(o, c.GetSpec(), state.InTest, state.Importing)
+	if err := cmp.Or(checkJobStaysInside(o, c.GetSpec()), conditions); err != nil {
 		return nil, err
 	}
 	if old := o.Job(c.GetId()); old != nil {
@@ -46,7 +48,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		}
 		return unchanged(c.GetId()), nil
 	}
-	if err := checkJobBesideTest(o, c.GetSpec()); err != nil {
+	if err := cmp.Or(checkRemovesTest(o, c.GetSpec()), checkJobConditions(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
 	if err := admitToPreview(o, c); err != nil {
@@ -132,12 +134,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.EndedAt = o.now
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
-	announceJob(o, row)
-	revertAfter(o, row)
-	settleUpgradeAfter(o, row)
-	recordRestoreTest(o, row)
-	recordImageJob(o, row)
-	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
+	afterJob(o, row, job.GetState())
 }
 
 func checkSpec(o *op, c *commandpb.JobSubmit) error {
@@ -255,6 +252,7 @@ func jobAssign(o *op, c *commandpb.JobAssign) (*commandpb.Result, error) {
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
 	wakeForJob(o, row.GetSpec())
+	noteUpload(o, row)
 	return &commandpb.Result{Ids: []string{c.GetId()}, Version: uint64(row.GetAttempt())}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -48,15 +49,41 @@ func machineDrain(o *op, c *commandpb.MachineDrain) (*commandpb.Result, error) {
 		Force:     c.GetForce(),
 	}
 	row := proto.CloneOf(old)
-	row.Drain, err = combineDrains(old.GetName(), old.GetDrain(), asked)
+	row.Drain, err = combineDrains(old.GetName(), row.GetDrain(), asked)
 	if err != nil {
 		return nil, err
+	}
+	// The only machine of a cluster is always rebooted with force, so it takes a second request to end the waiting.
+	isUrgent := c.GetReason() == forShutdown || (c.GetForce() && old.GetDrain().GetPostponed())
+	row.Drain.Postponed = !isUrgent && isPostponed(o, row)
+	if old.GetDrain().GetPostponed() && !row.GetDrain().GetPostponed() {
+		enterPhase(o, row.GetDrain(), draining) // Its patience counts from now.
 	}
 	if proto.Equal(row, old) {
 		return unchanged(row.GetName()), nil
 	}
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil
+}
+
+// isPostponed reports whether the drain in a machine's new row must not begin yet. Once it has begun, the machine takes
+// no more jobs, so it could wait forever for one that reverts an update.
+func isPostponed(o *op, row *machinepb.Machine) bool {
+	reason := row.GetDrain().GetReason()
+	canWait := row.GetDownSince() == nil && (reason == forManual || reason == forReboot)
+	return canWait && !o.Drained(row.GetName()) && len(o.DelayingDrain(row.GetName())) > 0
+}
+
+// beginPostponedDrain lets a drain begin when the last job that it has waited for has ended.
+func beginPostponedDrain(o *op, _ *jobpb.Job) {
+	m := o.MachineWithDrain()
+	if !m.GetDrain().GetPostponed() || isPostponed(o, m) {
+		return
+	}
+	row := proto.CloneOf(m)
+	row.Drain.Postponed = false
+	enterPhase(o, row.GetDrain(), draining)
+	state.Put(o.WriteTx, row)
 }
 
 // checkDrainRequest refuses an incomplete command, and one that asks for more than a machine service may.
@@ -185,6 +212,7 @@ func dropDrain(o *op, machine *machinepb.Machine) {
 // enterPhase begins a phase of a drain that is not in the state yet.
 func enterPhase(o *op, drain *machinepb.Drain, phase machinepb.Drain_Phase) {
 	drain.Phase = phase
+	drain.Postponed = drain.GetPostponed() && phase == draining
 	drain.PhaseAt = o.now
 	drain.Waiting = nil
 	drain.Error = ""
@@ -253,7 +281,7 @@ func machineProgress(o *op, c *commandpb.MachineProgress) (*commandpb.Result, er
 	}
 	switch drain := row.GetDrain(); {
 	case drain == nil:
-	case c.GetDone() && drain.GetPhase() == draining:
+	case c.GetDone() && drain.GetPhase() == draining && !drain.GetPostponed():
 		enterPhase(o, drain, drained)
 	case c.GetDone() && drain.GetPhase() == resuming:
 		row.Drain = nil

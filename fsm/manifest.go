@@ -5,8 +5,6 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
-	"waypoint/api/jobpb"
-	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/shorten"
 )
@@ -45,12 +43,4 @@ func restoreEnd(o *op, _ *commandpb.RestoreEnd) (*commandpb.Result, error) {
 	row.Restore.EndedAt = o.now
 	state.Put(o.WriteTx, row)
 	return done(), nil
-}
-
-// checkTrialOnlyReads keeps a trial from the repositories of backup blocks, which are the living cluster's too.
-func checkTrialOnlyReads(o *op, spec *jobpb.Spec) error {
-	if o.Bucket().Trial() && spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_BACKUP {
-		return errs.New(errs.Conflict, "this cluster is a trial, which makes no backups: use the living cluster")
-	}
-	return nil
 }

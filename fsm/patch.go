@@ -122,6 +122,7 @@ func drainForPatch(o *op, round *machinepb.PatchRound) error {
 		Force:     round.GetForce(),
 		Patch:     true,
 	}
+	m.Drain.Postponed = m.GetDrain().GetPhase() == draining && isPostponed(o, m)
 	state.Put(o.WriteTx, m)
 	return nil
 }

@@ -19,7 +19,7 @@ func admitToRehearsal(o *op, spec *jobpb.Spec) error {
 		return nil
 	case spec.BeginsRehearsal():
 		return beginRehearsal(o, spec)
-	case !o.Fork(project, workspace).GetIsRehearsal():
+	case state.PurposeOf(o.Fork(project, workspace)) != state.ForRehearsal:
 		// The job would make a workspace that is online.
 		return errs.New(errs.Conflict, "workspace %s is not the fork of a rehearsal, or no longer: rehearse again", workspace)
 	}

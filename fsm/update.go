@@ -71,6 +71,9 @@ func newUpdate(o *op, job *jobpb.Job) (*updatepb.Update, error) {
 	if !spec.ChangesVersion() || spec.GetApp() != "" || o.Update(spec.GetProject(), spec.GetWorkspace()) != nil {
 		return nil, errs.New(errs.PermissionDenied, "only a job that has all apps of a workspace to itself updates them")
 	}
+	if err := checkMayHold(o, state.WorkspaceOf(spec)); err != nil {
+		return nil, err
+	}
 	u := &updatepb.Update{
 		Id: job.GetId(), JobId: job.GetId(), Project: spec.GetProject(), Workspace: spec.GetWorkspace(), StartedAt: o.now,
 	}

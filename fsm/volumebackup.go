@@ -218,13 +218,15 @@ func volumeReport(o *op, c *commandpb.VolumeReport) (*commandpb.Result, error) {
 }
 
 // recordBackupFailure records that a job's backup or restore test has failed, even if the cause was a lost runner.
-func recordBackupFailure(o *op, spec *jobpb.Spec, reason string) {
-	if !spec.BesideApps() || o.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), spec.GetVolume()) == nil {
+func recordBackupFailure(o *op, ended *jobpb.Job) {
+	spec := ended.GetSpec()
+	hasFailed := spec.BesideApps() && ended.GetState() != jobpb.State_STATE_SUCCEEDED
+	if !hasFailed || o.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), spec.GetVolume()) == nil {
 		return
 	}
 	row := proto.CloneOf(o.Project(spec.GetProject()))
 	status := row.BackupsOf(spec.GetWorkspace(), spec.GetVolume()).GetStatus()
-	failure := &backuppb.Failure{At: o.now, Error: shorten.Prefix(reason, maxFailure)}
+	failure := &backuppb.Failure{At: o.now, Error: shorten.Prefix(ended.GetError(), maxFailure)}
 	if spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_TEST {
 		status.TestFailure = failure
 	} else {

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
 )
@@ -17,4 +19,19 @@ func dropEarlierReads(o *op, ended *jobpb.Job) {
 			deleteJob(o, job)
 		}
 	}
+}
+
+// noteUpload records, when an upload starts and when it ends, whether a volume that no app mounts may have only a part
+// of its files.
+func noteUpload(o *op, job *jobpb.Job) {
+	spec := job.GetSpec()
+	if !o.active(nodeVersion7) || !spec.ServesFiles() || !spec.GetFiles().Writes() {
+		return
+	}
+	v := proto.CloneOf(o.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()))
+	if v == nil {
+		return
+	}
+	v.AwaitsUpload = job.GetState() != jobpb.State_STATE_SUCCEEDED && mountedBy(o, v) == nil
+	putCopies(o, v)
 }

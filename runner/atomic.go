@@ -72,7 +72,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 // tryChange does all that comes before the commit.
 func tryChange(ctx context.Context, o *operation, change func(context.Context) error) error {
 	err := o.Stage("hold", "", func() (string, error) {
-		if _, err := advanceUpdate(ctx, o, updatepb.Step_STEP_BEGIN); err != nil {
+		if err := beginHold(ctx, o); err != nil {
 			return "", err
 		}
 		return "requests, connections and schedules wait", awaitHeld(ctx, o)

@@ -300,7 +300,10 @@ type Volume struct {
 	Removed bool `protobuf:"varint,22,opt,name=removed,proto3" json:"removed,omitempty"`
 	// subpaths are the sorted directories in the volume that apps mount on their own, such as "db/wal". The writer shows
 	// each at a path that no link in the volume can redirect. Since node version 6.
-	Subpaths      []string `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	Subpaths []string `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	// awaits_upload is true from "waypoint volume create", and from the start of each upload while no app mounts the
+	// volume, until an upload has succeeded. Since node version 7.
+	AwaitsUpload  bool `protobuf:"varint,24,opt,name=awaits_upload,json=awaitsUpload,proto3" json:"awaits_upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +511,13 @@ func (x *Volume) GetSubpaths() []string {
 		return x.Subpaths
 	}
 	return nil
+}
+
+func (x *Volume) GetAwaitsUpload() bool {
+	if x != nil {
+		return x.AwaitsUpload
+	}
+	return false
 }
 
 // Options are what the volume's block in the project file says.
@@ -2928,7 +2938,7 @@ var File_api_copiespb_copies_proto protoreflect.FileDescriptor
 
 const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\b\n" +
+	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\b\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -2962,7 +2972,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\tevictions\x18( \x03(\v2\x19.waypoint.copies.EvictionR\tevictions\x12)\n" +
 	"\x04fill\x18\x15 \x01(\v2\x15.waypoint.copies.FillR\x04fill\x12\x18\n" +
 	"\aremoved\x18\x16 \x01(\bR\aremoved\x12\x1a\n" +
-	"\bsubpaths\x18\x17 \x03(\tR\bsubpaths\"k\n" +
+	"\bsubpaths\x18\x17 \x03(\tR\bsubpaths\x12#\n" +
+	"\rawaits_upload\x18\x18 \x01(\bR\fawaitsUpload\"k\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_HANDOVER\x10\x01\x12\x11\n" +

@@ -1561,7 +1561,8 @@ type Job struct {
 	RunnerId          string                 `protobuf:"bytes,5,opt,name=runner_id,json=runnerId,proto3" json:"runner_id,omitempty"`
 	Stages            []*Stage               `protobuf:"bytes,6,rep,name=stages,proto3" json:"stages,omitempty"`
 	Error             string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	Waiting           string                 `protobuf:"bytes,8,opt,name=waiting,proto3" json:"waiting,omitempty"` // why no runner has taken it; set on answers only
+	Waiting           string                 `protobuf:"bytes,8,opt,name=waiting,proto3" json:"waiting,omitempty"`   // why no runner has taken it; set on answers only
+	Blocked           bool                   `protobuf:"varint,21,opt,name=blocked,proto3" json:"blocked,omitempty"` // it waits for an update, a restore or a fork of its workspace; set on answers only
 	CancelRequested   bool                   `protobuf:"varint,9,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
 	CreatedBy         string                 `protobuf:"bytes,10,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"` // token id
 	CreatedAt         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
@@ -1665,6 +1666,13 @@ func (x *Job) GetWaiting() string {
 		return x.Waiting
 	}
 	return ""
+}
+
+func (x *Job) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
 }
 
 func (x *Job) GetCancelRequested() bool {
@@ -2792,7 +2800,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
-	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xfc\x06\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\x96\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -2801,7 +2809,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\trunner_id\x18\x05 \x01(\tR\brunnerId\x12+\n" +
 	"\x06stages\x18\x06 \x03(\v2\x13.waypoint.job.StageR\x06stages\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12\x18\n" +
-	"\awaiting\x18\b \x01(\tR\awaiting\x12)\n" +
+	"\awaiting\x18\b \x01(\tR\awaiting\x12\x18\n" +
+	"\ablocked\x18\x15 \x01(\bR\ablocked\x12)\n" +
 	"\x10cancel_requested\x18\t \x01(\bR\x0fcancelRequested\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\n" +

@@ -1161,7 +1161,10 @@ type Drain struct {
 	// force is true if the drain waits only for a limited time for whatever should take over the machine's work.
 	Force bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
 	// patch is true while the reboot waits for the machine service to install updates. Since node version 6.
-	Patch         bool `protobuf:"varint,11,opt,name=patch,proto3" json:"patch,omitempty"`
+	Patch bool `protobuf:"varint,11,opt,name=patch,proto3" json:"patch,omitempty"`
+	// postponed is true while PHASE_DRAINING has not begun to move anything, because it waits for an update, a restore or
+	// the like in a workspace with data on the machine. Since node version 7.
+	Postponed     bool `protobuf:"varint,12,opt,name=postponed,proto3" json:"postponed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1269,6 +1272,13 @@ func (x *Drain) GetForce() bool {
 func (x *Drain) GetPatch() bool {
 	if x != nil {
 		return x.Patch
+	}
+	return false
+}
+
+func (x *Drain) GetPostponed() bool {
+	if x != nil {
+		return x.Postponed
 	}
 	return false
 }
@@ -3449,7 +3459,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x125\n" +
 	"\bpause_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\apauseAt\x12*\n" +
 	"\x11resume_free_bytes\x18\x03 \x01(\x04R\x0fresumeFreeBytes\x12\x19\n" +
-	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xd3\x04\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xf1\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -3463,7 +3473,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05stays\x18\t \x01(\bR\x05stays\x12\x14\n" +
 	"\x05force\x18\n" +
 	" \x01(\bR\x05force\x12\x14\n" +
-	"\x05patch\x18\v \x01(\bR\x05patch\"o\n" +
+	"\x05patch\x18\v \x01(\bR\x05patch\x12\x1c\n" +
+	"\tpostponed\x18\f \x01(\bR\tpostponed\"o\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_MANUAL\x10\x01\x12\x11\n" +

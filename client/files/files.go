@@ -138,15 +138,19 @@ func (j job) await(ctx context.Context, isDone func(*jobpb.Job) (bool, error)) e
 // awaitStart waits for the job's first stage, in which its runner expects the connection.
 func (j job) awaitStart(ctx context.Context, notes io.Writer) error {
 	begun := time.Now()
+	unblocked := begun // since when the job has waited for no other job
 	var shown string
 	return j.await(ctx, func(job *jobpb.Job) (bool, error) {
 		waiting := job.GetWaiting()
+		if job.GetBlocked() {
+			unblocked = time.Now()
+		}
 		switch {
 		case len(job.GetStages()) > 0 && job.GetEndedAt() == nil:
 			return true, nil
 		case job.GetEndedAt() != nil:
 			return false, errs.New(errs.Conflict, "job %s has ended: %s", j.id, job.GetError())
-		case time.Since(begun) > startLimit && job.GetSpec().ServesFilesBesideApps():
+		case time.Since(unblocked) > startLimit && job.GetSpec().ServesFilesBesideApps():
 			return false, errs.New(errs.Unavailable, "no runner on %s has opened the volume: %s",
 				job.GetSpec().GetTarget().GetHost(), cmp.Or(waiting, `see "waypoint runner list"`))
 		case waiting != "" && waiting != shown && time.Since(begun) > time.Second:

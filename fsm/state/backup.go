@@ -214,19 +214,12 @@ func (tx *Tx) BucketObstacle() string {
 	return ""
 }
 
-// SavingObstacle says why a workspace must not be backed up now, or returns "".
-func (tx *Tx) SavingObstacle(project, workspace string) string {
-	if tx.IsDisposable(project, workspace) {
-		return "workspace " + workspace + " is a fork or a preview, which has no backups"
+// BackupRefusal says why a workspace cannot have a backup now, or returns "".
+func (tx *Tx) BackupRefusal(ref WorkspaceRef) string {
+	if tx.IsDisposable(ref.Project, ref.Workspace) {
+		return "workspace " + ref.Workspace + " is a fork or a preview, which has no backups"
 	}
-	// A checkpoint would lack what is not back yet, and would take the place of the complete one in the manifest.
-	if restore := tx.WorkspaceRestore(project, workspace); restore.IsUnfinished() {
-		return restore.Advice(project)
-	}
-	if tx.Update(project, workspace) != nil {
-		return "workspace " + workspace + " is held for an update: try again when that has ended"
-	}
-	return tx.BucketObstacle()
+	return cmp.Or(tx.Obstacle(ref, ActionBackUp).GetReason(), tx.BucketObstacle())
 }
 
 // HasBackupRunner reports whether a permanent runner can save checkpoints on a host or, for "", anywhere.
@@ -265,7 +258,7 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if tx.BucketObstacle() != "" {
 		return ""
 	}
-	if obstacle := tx.SavingObstacle(project, workspace); obstacle != "" || !b.Covered {
+	if obstacle := tx.Obstacle(WorkspaceOf(b.Draft), ActionBackUp).GetReason(); obstacle != "" || !b.Covered {
 		return obstacle
 	}
 	var alarm string

@@ -24,12 +24,15 @@ const (
 )
 
 // IsTest reports whether a workspace exists only to test a backup, or to rehearse an update.
-func (tx *Tx) IsTest(project, workspace string) bool { return tx.Fork(project, workspace).GetIsTest() }
+func (tx *Tx) IsTest(project, workspace string) bool {
+	purpose := PurposeOf(tx.Fork(project, workspace))
+	return purpose == ForBackupTest || purpose == ForRehearsal
+}
 
 // TestFork returns the fork in which a backup is tested, or nil. A cluster has at most one.
 func (tx *Tx) TestFork() *projectpb.Fork {
 	for _, fork := range tx.Forks("") {
-		if fork.GetIsTest() && !fork.GetIsRehearsal() {
+		if PurposeOf(fork) == ForBackupTest {
 			return fork
 		}
 	}
@@ -49,7 +52,7 @@ func (tx *Tx) RestoreTest(project, workspace string) *projectpb.RestoreTest {
 // TestObstacle says why a saved checkpoint cannot be tested now, or returns "". It names nothing of other projects.
 func (tx *Tx) TestObstacle(c *checkpointpb.Checkpoint) string {
 	tx = tx.For(access.Everything())
-	if obstacle := cmp.Or(tx.SavingObstacle(c.GetProject(), c.GetWorkspace()), tx.OfflineObstacle()); obstacle != "" {
+	if obstacle := cmp.Or(tx.BackupRefusal(WorkspaceOf(c)), tx.OfflineObstacle()); obstacle != "" {
 		return obstacle
 	}
 	if fork := tx.TestFork(); fork != nil {

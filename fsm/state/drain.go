@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 
+	"waypoint/api/apppb"
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
@@ -11,13 +13,53 @@ import (
 
 // Drained reports whether a machine is being drained or is drained, for whatever reason.
 func (tx *Tx) Drained(host string) bool {
-	phase := tx.Machine(host).GetDrain().GetPhase()
-	return phase == machinepb.Drain_PHASE_DRAINING || phase == machinepb.Drain_PHASE_DRAINED
+	drain := tx.Machine(host).GetDrain()
+	isDraining := drain.GetPhase() == machinepb.Drain_PHASE_DRAINING && !drain.GetPostponed()
+	return isDraining || drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
 }
 
 // Emptied reports whether a machine's containers have to leave it. They stay during a drain for an upgrade.
 func (tx *Tx) Emptied(host string) bool {
 	return tx.Drained(host) && tx.Machine(host).GetDrain().GetReason() != machinepb.Drain_REASON_UPGRADE
+}
+
+// DelayingDrain lists the jobs that a drain of a machine waits for, because they update, restore, import or fork a
+// workspace with data on that machine.
+func (tx *Tx) DelayingDrain(host string) (jobs []*jobpb.Job) {
+	for _, p := range tx.Projects() {
+		for _, workspace := range tx.usedWorkspaces(p) {
+			ref := WorkspaceRef{p.GetName(), workspace}
+			if obstacle := tx.Obstacle(ref, ActionDrain); obstacle != nil && tx.hasDataOn(ref, host) {
+				jobs = append(jobs, tx.Job(obstacle.JobID))
+			}
+		}
+	}
+	return jobs
+}
+
+// DrainingDataHost returns the machine that has data of a workspace and whose containers are leaving it, or "".
+func (tx *Tx) DrainingDataHost(ref WorkspaceRef) string {
+	m := tx.MachineWithDrain()
+	isLeaving := m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINING && tx.Emptied(m.GetName())
+	if isLeaving && tx.hasDataOn(ref, m.GetName()) {
+		return m.GetName()
+	}
+	return ""
+}
+
+// hasDataOn reports whether a machine writes a volume of a workspace, or has a member of one of its databases.
+func (tx *Tx) hasDataOn(ref WorkspaceRef, host string) bool {
+	for _, db := range tx.Databases(&apppb.Ref{Project: ref.Project, Workspace: ref.Workspace}) {
+		for _, member := range db.GetSpec().GetPlacement().GetMembers() {
+			if member.GetHost() == host {
+				return true
+			}
+		}
+	}
+	isRecordedThere := func(v *deploymentpb.Volume) bool { return v.GetWorkspace() == ref.Workspace && v.Agent() == host }
+	isWrittenThere := func(v *copiespb.Volume) bool { return v.GetWriter() == host } // A fill has no record yet.
+	return slices.ContainsFunc(tx.Project(ref.Project).GetVolumes(), isRecordedThere) ||
+		slices.ContainsFunc(tx.CopiesOfWorkspace(ref.Project, ref.Workspace), isWrittenThere)
 }
 
 // Replaced reports whether an instance is on a machine that is being emptied, and its deployment has all the instances
@@ -57,7 +99,7 @@ func (tx *Tx) Blocking(spec *jobpb.Spec) iter.Seq[*jobpb.Job] {
 				return
 			}
 		}
-		if job := tx.AwaitedUpdate(spec); job != nil && !more(job) {
+		if job := tx.AwaitedJob(spec); job != nil && !more(job) {
 			return
 		}
 		if !spec.ChangesInstances() {

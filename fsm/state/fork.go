@@ -20,6 +20,30 @@ func (tx *Tx) Fork(project, workspace string) *projectpb.Fork {
 	return tx.tables.forks.get(tx, key{}.str(project).str(workspace))
 }
 
+// Purpose says what a fork is for.
+type Purpose int
+
+// The apps of all but the first kind are offline.
+const (
+	ForUsers       Purpose = iota // an ordinary fork, a preview, or no fork at all
+	ForBackupTest                 // It tests a backup, and the leader removes it.
+	ForRehearsal                  // It tests an update, and the leader removes it.
+	ForImportTrial                // It has URLs at which users try an imported site.
+)
+
+// PurposeOf returns the purpose of a fork, which may be nil.
+func PurposeOf(fork *projectpb.Fork) Purpose {
+	switch {
+	case fork.GetIsRehearsal():
+		return ForRehearsal
+	case fork.GetIsTest():
+		return ForBackupTest
+	case fork.IsImportTrial():
+		return ForImportTrial
+	}
+	return ForUsers
+}
+
 // IsDisposable reports whether a workspace is a fork or a preview. Its databases have one member, its volumes have one
 // copy, and neither has backups.
 func (tx *Tx) IsDisposable(project, workspace string) bool {

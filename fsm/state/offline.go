@@ -15,7 +15,7 @@ import (
 // IsOffline reports whether the apps of a workspace must reach nothing outside. They are restored copies with the
 // secrets of apps that still run.
 func (tx *Tx) IsOffline(project, workspace string) bool {
-	return tx.Bucket().Trial() || tx.IsTest(project, workspace) || tx.Fork(project, workspace).IsImportTrial()
+	return tx.Bucket().Trial() || PurposeOf(tx.Fork(project, workspace)) != ForUsers
 }
 
 // HasOffline reports whether the machines' firewalls must keep any workspace offline.
@@ -23,7 +23,9 @@ func (tx *Tx) HasOffline() bool {
 	return tx.Bucket().Trial() || slices.ContainsFunc(tx.Forks(""), needsFirewall)
 }
 
-func needsFirewall(fork *projectpb.Fork) bool { return fork.GetIsTest() && !fork.GetInternalNetworks() }
+func needsFirewall(fork *projectpb.Fork) bool {
+	return PurposeOf(fork) != ForUsers && !fork.GetInternalNetworks()
+}
 
 // OfflineObstacle says why some Docker engine of the cluster cannot keep containers offline, or returns "".
 func (tx *Tx) OfflineObstacle() string {

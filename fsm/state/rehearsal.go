@@ -35,7 +35,7 @@ func (tx *Tx) RehearsalObstacle(fork *projectpb.Fork, runner *runnerpb.Runner) s
 // whose data and requests have the hosts of the source.
 func (tx *Tx) HostsOwner(ref *apppb.Ref) *apppb.Ref {
 	fork := tx.Fork(ref.GetProject(), ref.GetWorkspace())
-	if !fork.GetIsRehearsal() {
+	if PurposeOf(fork) != ForRehearsal {
 		return ref
 	}
 	original := &apppb.Ref{Project: ref.GetProject(), App: ref.GetApp(), Workspace: fork.GetFrom()}

@@ -124,8 +124,8 @@ func TestEqualStatesHaveEqualSnapshotsWhateverTheirHistory(t *testing.T) {
 	}
 }
 
-// refused restores data into a store and checks that this changes nothing.
-func refused(t *testing.T, data []byte) error {
+// wantRefusal restores data into a store and checks that this changes nothing.
+func wantRefusal(t *testing.T, data []byte) error {
 	t.Helper()
 	s := New()
 	commit(s, func(w *WriteTx) { w.SetCluster("mine", "mine", 1) })
@@ -153,7 +153,7 @@ func refused(t *testing.T, data []byte) error {
 func TestEveryTruncationOfASnapshotIsRefused(t *testing.T) {
 	data := encode(t, sample(t))
 	for n := range data {
-		refused(t, data[:n])
+		wantRefusal(t, data[:n])
 	}
 }
 
@@ -162,7 +162,7 @@ func TestEveryFlippedBitOfASnapshotIsRefused(t *testing.T) {
 	for i := range data {
 		bent := bytes.Clone(data)
 		bent[i] ^= 1 << (i % 8)
-		refused(t, bent)
+		wantRefusal(t, bent)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestExtraBytesAfterASnapshotAreRefused(t *testing.T) {
 	data := encode(t, sample(t))
 	skippable := []byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0} // an empty zstd frame
 	for _, extra := range [][]byte{{0}, data, skippable, make([]byte, sumSize)} {
-		refused(t, append(bytes.Clone(data), extra...))
+		wantRefusal(t, append(bytes.Clone(data), extra...))
 	}
 }
 
@@ -225,7 +225,7 @@ func TestMalformedSnapshotsWithARightChecksumAreRefused(t *testing.T) {
 		"an end without its tables": {frameEnd, 0},
 	}
 	for name, raw := range tests {
-		t.Run(name, func(t *testing.T) { t.Log(refused(t, frames(t, raw))) })
+		t.Run(name, func(t *testing.T) { t.Log(wantRefusal(t, frames(t, raw))) })
 	}
 	if err := New().Restore(bytes.NewReader(frames(t, raw))); err != nil {
 		t.Errorf("the whole is refused too: %v", err)
@@ -244,7 +244,7 @@ func TestARowThatCannotBeRestoredIsNotWritten(t *testing.T) {
 func TestRestoreReportsANewerSnapshotFormat(t *testing.T) {
 	data := encode(t, sample(t))
 	data[len(magic)] = formatVersion + 1
-	if err := refused(t, data); !bytes.Contains([]byte(err.Error()), []byte("format is version 2")) {
+	if err := wantRefusal(t, data); !bytes.Contains([]byte(err.Error()), []byte("format is version 2")) {
 		t.Errorf("error is %v", err)
 	}
 }

@@ -34,17 +34,6 @@ func (tx *Tx) UpdateOf(job *jobpb.Job) *updatepb.Update {
 	return u
 }
 
-// AwaitedUpdate returns the job of the atomic update for whose end a queued job must wait, or nil. The repair of a
-// database may run between two jobs that revert, because these may fail for lack of it.
-func (tx *Tx) AwaitedUpdate(spec *jobpb.Spec) *jobpb.Job {
-	u := tx.Update(spec.GetProject(), spec.GetWorkspace())
-	helps := spec.Reverts() || spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_REPAIR
-	if u == nil || helps || !spec.IsExclusive() {
-		return nil
-	}
-	return tx.Job(u.GetJobId())
-}
-
 // UpdateHolding returns the atomic update that holds the workspace of an app or a database, or nil.
 func (tx *Tx) UpdateHolding(ref *apppb.Ref) *updatepb.Update {
 	return tx.Update(ref.GetProject(), ref.GetWorkspace())

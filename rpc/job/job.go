@@ -226,5 +226,10 @@ func (s *Service) List(ctx context.Context, req *jobpb.ListRequest) (*jobpb.List
 // explained returns the job for an answer, with the reason why it waits.
 func (s *Service) explained(tx *state.Tx, job *jobpb.Job) *jobpb.Job {
 	// Runners may be busy with jobs that the caller does not see.
-	return public(job, s.cfg.Waiting(tx.For(access.Everything()), job))
+	tx = tx.For(access.Everything())
+	answer := public(job, s.cfg.Waiting(tx, job))
+	if answer.GetWaiting() != "" { // The answer is a copy.
+		answer.Blocked = tx.AwaitedJob(job.GetSpec()) != nil
+	}
+	return answer
 }

@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/updatepb"
+	"waypoint/fsm/state"
 	"waypoint/rpc/diagnosis/problems"
 )
 
@@ -29,7 +30,7 @@ func TestAHoldIsToldInPlaceOfItsStoppedApps(t *testing.T) {
 			t.Errorf("the hold is not shown:\n%s", got)
 		}
 	}
-	if got := w.Store.Read().SavingObstacle("shop", "default"); !strings.Contains(got, "held for an update") {
+	if got := w.Store.Read().BackupRefusal(state.WorkspaceRef{Project: "shop", Workspace: "default"}); !strings.Contains(got, "held for an update") {
 		t.Errorf("the obstacle to a backup is %q", got)
 	}
 }

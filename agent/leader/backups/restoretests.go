@@ -55,7 +55,7 @@ func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 func nextOfRehearsals(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	wait := maxWait
 	for _, fork := range tx.Forks("") {
-		if !fork.GetIsRehearsal() {
+		if state.PurposeOf(fork) != state.ForRehearsal {
 			continue
 		}
 		command, until := endTest(tx, fork, now)

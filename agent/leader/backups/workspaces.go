@@ -64,7 +64,7 @@ func isReady(tx *state.Tx, b *state.WorkspaceBackup) bool {
 		return runs && job.GetSpec().ChangesInstances()
 	}
 	return (b.Covered || hasShrunk(b)) &&
-		tx.SavingObstacle(project, workspace) == "" &&
+		tx.Obstacle(state.WorkspaceOf(b.Draft), state.ActionBackUp) == nil &&
 		tx.HasBackupRunner(tx.WorkspaceHost(project, workspace)) &&
 		!slices.ContainsFunc(tx.UnfinishedJobs(project, workspace), isInTheWay)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -107,4 +108,30 @@ func TestResumeCancelsTheJobOfTheDrain(t *testing.T) {
 	if got := c.Store.Read().Job(job).GetState(); got != jobpb.State_STATE_CANCELED {
 		t.Errorf("the job of the drain is %s", got)
 	}
+}
+
+func TestRebootMovesNothingUntilAnUpdateHasEnded(t *testing.T) {
+	c := newCluster(t)
+	volume := &deploymentpb.Volume{Name: "data", Source: "shop_data", Host: "b", Machine: "b"}
+	c.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
+	c.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{Deployment: &deploymentpb.Deployment{
+		Id: "d", App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"},
+		Storage: &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{volume}},
+	}}})
+	c.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: "d"}})
+	_, endHold := c.BeginUpdate("shop", "default")
+	update := c.Store.Read().Update("shop", "default").GetJobId()
+	c.drain()
+	c.wantPhase(machinepb.Drain_PHASE_DRAINING)
+	waiting := c.Store.Read().Machine("b").GetDrain().GetWaiting()
+	if jobs := c.Store.Read().MachineJobs(); len(jobs) > 0 || !slices.Equal(waiting, []string{"job " + update + " (up)"}) {
+		t.Fatalf("the drain has the jobs %v, and waits for %q", jobs, waiting)
+	}
+
+	endHold()
+	fence := &deploymentpb.Fence{JobId: update, Attempt: 1}
+	c.Do(&commandpb.Command_JobFinish{JobFinish: &commandpb.JobFinish{Fence: fence, State: jobpb.State_STATE_FAILED}})
+	c.succeed(c.wantQueued(prepare))
+	c.succeed(c.wantQueued(stop))
+	c.wantPhase(machinepb.Drain_PHASE_DRAINED)
 }

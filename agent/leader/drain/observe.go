@@ -35,7 +35,7 @@ type view struct {
 	jobs      []*jobpb.Job
 	queuedFor string // what the newest of these jobs waits for, if it is queued
 
-	work      []string // the jobs and scheduled commands that run on the machine
+	work      []string // the jobs and scheduled commands that run on the machine, or that change data there
 	databases []string // what its members of databases must still do in the current phase
 	volumes   []string // what its volumes with copies must still do in the current phase
 	rejoining []string // its members that should not be stopped just now
@@ -71,7 +71,10 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 	var err error
 	switch m.GetDrain().GetPhase() {
 	case machinepb.Drain_PHASE_DRAINING:
-		v.work = runningJobs(tx, name)
+		v.work = awaitedJobs(tx, m)
+		if m.GetDrain().GetPostponed() {
+			break
+		}
 		if !keepsContainers {
 			v.work = append(v.work, runningCommands(tx, name)...)
 			v.databases = members.Leaving(tx, name, v.now)
@@ -118,12 +121,19 @@ func jobsAbout(tx *state.Tx, m *machinepb.Machine) (jobs []*jobpb.Job, paused bo
 	return jobs, paused
 }
 
-// runningJobs describes the jobs that the runners of a machine work on, except for those of this task.
-func runningJobs(tx *state.Tx, host string) (lines []string) {
-	for _, job := range tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}}) {
-		if tx.Runner(job.GetRunnerId()).GetHost() == host && !job.GetSpec().AboutMachine() {
-			lines = append(lines, fmt.Sprintf("job %s (%s)", job.GetId(), job.GetSpec().Verb()))
-		}
+// awaitedJobs describes the jobs that a drain waits for. Once it has begun, these are the jobs that the machine's runners
+// work on, and no queued ones, since the machine no longer takes any.
+func awaitedJobs(tx *state.Tx, m *machinepb.Machine) (lines []string) {
+	jobs := tx.DelayingDrain(m.GetName())
+	if !m.GetDrain().GetPostponed() {
+		running := tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}})
+		jobs = slices.DeleteFunc(running, func(job *jobpb.Job) bool {
+			runsThere := tx.Runner(job.GetRunnerId()).GetHost() == m.GetName() && !job.GetSpec().AboutMachine()
+			return !runsThere && !slices.Contains(jobs, job)
+		})
+	}
+	for _, job := range jobs {
+		lines = append(lines, fmt.Sprintf("job %s (%s)", job.GetId(), job.GetSpec().Verb()))
 	}
 	return lines
 }

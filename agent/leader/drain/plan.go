@@ -73,6 +73,8 @@ func next(v view) steps {
 		return v.resuming()
 	case neverWentDown:
 		return steps{resume: true}
+	case drain.GetPostponed():
+		return steps{waiting: v.work} // The state machine begins the drain when these jobs have ended.
 	case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING:
 		return v.draining()
 	}

@@ -66,7 +66,7 @@ func assign(
 		return nil
 	}
 	for job := range previewsLast(c.tx, queued) {
-		if assigning[job.GetId()].Job != nil || !job.GetSpec().NeedsSlot() || c.tx.AwaitedUpdate(job.GetSpec()) != nil {
+		if assigning[job.GetId()].Job != nil || !job.GetSpec().NeedsSlot() || c.tx.AwaitedJob(job.GetSpec()) != nil {
 			continue
 		}
 		runner := c.best(job)

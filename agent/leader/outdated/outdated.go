@@ -59,7 +59,7 @@ func plan(tx *state.Tx, now time.Time, mayCheck bool) (due []commandpb.Kind) {
 		host := tx.WorkspaceHost(project, workspace)
 		needsCheck := !w.GetDailyOff() && now.Sub(w.GetCheckedAt().AsTime()) >= checkEvery
 		switch {
-		case isOpen(w, now):
+		case isOpen(w, now) && tx.DrainingDataHost(state.WorkspaceOf(w)) == "": // Patching may have the same window.
 			due = append(due, submit(jobpb.Operation_OPERATION_UPDATE, w, host))
 		case mayCheck && needsCheck && tx.HasBackupRunner(host):
 			due = append(due, submit(jobpb.Operation_OPERATION_OUTDATED, w, host))
