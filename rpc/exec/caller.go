@@ -23,16 +23,18 @@ import (
 // reads the stream from the first call of Recv on, and holds one message at a time.
 type callerStream struct {
 	stream execpb.Exec_StartServer
+	ctx    context.Context // ends with the stream, or when an update holds the workspace
+	end    context.CancelCauseFunc
 	inputs chan received
 	start  sync.Once
 
 	mu       sync.Mutex // one Send at a time
 	hasBegun bool
 
-	closed atomic.Bool // the session was closed because the caller's token is no longer valid
+	closed atomic.Bool // the session was closed because the caller's access was revoked
 }
 
-// revokedWait bounds how long a session may take to end after its caller's token was revoked.
+// revokedWait bounds how long a session may take to end after its caller's access was revoked.
 const revokedWait = 5 * time.Second
 
 // received is what one Recv returned.
@@ -44,17 +46,18 @@ type received struct {
 var _ exec.Client = (*callerStream)(nil)
 
 func newCallerStream(stream execpb.Exec_StartServer) *callerStream {
-	return &callerStream{stream: stream, inputs: make(chan received)}
+	ctx, end := context.WithCancelCause(stream.Context())
+	return &callerStream{stream: stream, ctx: ctx, end: end, inputs: make(chan received)}
 }
 
 // context returns the context of the session, which ends with the caller's stream. If the stream ends because the
-// caller's token was revoked, the context lasts a little longer, so that the session can be closed. Otherwise the
+// caller's access was revoked, the context lasts a little longer, so that the session can be closed. Otherwise the
 // instance would take the connection for lost, and keep the command running to be resumed.
 func (c *callerStream) context() (context.Context, context.CancelCauseFunc) {
-	caller := c.stream.Context()
+	caller := c.ctx
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(caller))
 	stop := context.AfterFunc(caller, func() {
-		if c.revoked() && c.begun() {
+		if c.isHeld() || (c.revoked() && c.begun()) {
 			timer := time.AfterFunc(revokedWait, func() { cancel(context.Cause(caller)) })
 			context.AfterFunc(ctx, func() { timer.Stop() })
 			return
@@ -67,10 +70,13 @@ func (c *callerStream) context() (context.Context, context.CancelCauseFunc) {
 	}
 }
 
-// revoked reports whether the server has ended the stream because the caller's token is no longer valid.
+// revoked reports whether the server has ended the caller's access, for a hold or because the token is no longer valid.
 func (c *callerStream) revoked() bool {
-	return errs.Is(context.Cause(c.stream.Context()), errs.Unauthenticated)
+	return c.isHeld() || errs.Is(context.Cause(c.ctx), errs.Unauthenticated)
 }
+
+// isHeld reports whether the session has to end because an update holds its workspace.
+func (c *callerStream) isHeld() bool { return errs.Is(context.Cause(c.ctx), errs.Conflict) }
 
 // begin records that the session cannot be started again.
 func (c *callerStream) begin() {
@@ -96,6 +102,9 @@ func (c *callerStream) Send(out *execpb.Output) error {
 	case *execpb.Output_Refused:
 		call.From(c.stream.Context()).Note("refused", true)
 	}
+	if c.isHeld() {
+		return nil // The output could confirm a write that a revert drops.
+	}
 	if err := c.stream.Send(out); err != nil && !c.revoked() {
 		return err
 	}
@@ -118,10 +127,10 @@ func (c *callerStream) Recv() (*execpb.Input, error) {
 	return c.recv(context.WithoutCancel(c.stream.Context()))
 }
 
-// recv is Recv until ctx ends. After the caller's token was revoked, it closes the session.
+// recv is Recv until ctx ends. After the caller's access was revoked, it closes the session.
 func (c *callerStream) recv(ctx context.Context) (*execpb.Input, error) {
 	c.start.Do(func() { task.Start(c.read, c.failed) })
-	caller := c.stream.Context()
+	caller := c.ctx
 	select {
 	case r := <-c.inputs:
 		if r.err == nil || !c.revoked() {
@@ -164,7 +173,7 @@ func (c *callerStream) pass(r received) bool {
 	select {
 	case c.inputs <- r:
 		return true
-	case <-c.stream.Context().Done():
+	case <-c.ctx.Done():
 		return false
 	}
 }

@@ -123,6 +123,7 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 		}
 	}
 	client := newCallerStream(stream)
+	defer client.end(nil)
 	ctx, cancel := client.context()
 	defer cancel(nil)
 	if source != nil {
@@ -131,9 +132,15 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 	stop := context.AfterFunc(s.cfg.Local.Leaving(), func() { cancel(errLeaving) })
 	defer stop()
 	if open.GetResume() != nil {
-		return s.resume(ctx, open, client)
+		s.endWhenHeld(ctx, nil, open.GetInstanceId(), client.end)
+		err = s.resume(ctx, open, client)
+	} else {
+		err = s.start(ctx, open, client)
 	}
-	return s.start(ctx, open, client)
+	if client.isHeld() {
+		return context.Cause(client.ctx)
+	}
+	return err
 }
 
 // identify sets the session's id, or checks the one that the caller chose. The
@@ -221,6 +228,7 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, client *callerSt
 	if err := checkHold(ctx, tx, open.GetApp(), open.GetInstanceId()); err != nil {
 		return err
 	}
+	s.endWhenHeld(ctx, open.GetApp(), open.GetInstanceId(), client.end)
 	tried := map[*deploymentpb.Instance]bool{}
 	row, err := choose(tx, open, tried)
 	if err != nil {

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -35,6 +36,12 @@ func (s *Service) Forward(stream execpb.Exec_ForwardServer) error {
 		return err
 	}
 	defer conn.Close()
+	ctx, end := context.WithCancelCause(stream.Context())
+	defer end(nil)
+	s.endWhenHeld(ctx, nil, instance, func(cause error) {
+		end(cause)
+		conn.Close()
+	})
 	if err := stream.Send(&execpb.ForwardOutput{Opened: instance}); err != nil {
 		return err
 	}
@@ -43,6 +50,9 @@ func (s *Service) Forward(stream execpb.Exec_ForwardServer) error {
 	buf := make([]byte, window.MaxBlock)
 	for {
 		n, err := conn.Read(buf)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		if n > 0 {
 			if err := stream.Send(&execpb.ForwardOutput{Data: buf[:n]}); err != nil {
 				return err
