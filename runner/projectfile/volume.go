@@ -53,8 +53,8 @@ type volumeBlock struct {
 	// default is true.
 	Backup *bool `hcl:"backup,optional"`
 	// MovedFrom names the [directory of a machine](../guides/compose.md#directories-of-the-machine) that the volume
-	// replaces. Its apps are not deployed until you have created the volume, except in forks and previews. By default, a
-	// new volume starts empty.
+	// replaces. Its apps are not deployed until you have created and filled the volume, except in forks and previews. By
+	// default, a new volume starts empty.
 	MovedFrom string `hcl:"moved_from,optional"`
 }
 

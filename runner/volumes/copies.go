@@ -144,6 +144,11 @@ func (c *Copies) Find(ctx context.Context, name string) (plugin.Volume, bool, er
 	if v == nil || v.GetFill() != nil {
 		return plugin.Volume{}, false, err
 	}
+	if dir := c.Wish(name).MovedFrom; dir != "" && v.GetAwaitsUpload() {
+		return plugin.Volume{}, false, errs.New(errs.Conflict, "no upload to volume %s has finished, so the app would start "+
+			`without all files of %s: run "%s" where these files are, or remove moved_from to start with what the volume has`,
+			name, dir, plugin.FillCommands(dir, name, c.Project, c.Workspace))
+	}
 	had := v.GetOptions()
 	wanted := c.options(name, had.GetCopies())
 	if proto.Equal(wanted, had) {
