@@ -99,6 +99,10 @@ func recordVolumeOfRestore(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoi
 	if hasCopies {
 		return nil
 	}
+	if o.active(nodeVersion7) { // No volume can be recorded in the place of a lost one.
+		r.LostVolumes = slices.DeleteFunc(r.LostVolumes, func(lost string) bool { return lost == name })
+		putRestore(o, c.GetProject(), r)
+	}
 	row := proto.CloneOf(o.Project(c.GetProject()))
 	if at := volumeIndex(row.GetVolumes(), r.GetWorkspace(), name); at >= 0 {
 		row.Volumes = slices.Delete(row.Volumes, at, at+1)

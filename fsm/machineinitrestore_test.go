@@ -151,3 +151,18 @@ func TestDataThatIsNewerThanTheBackupStartsEmptyOnlyOnTheUsersWord(t *testing.T)
 	m.ok(m.do(with))
 	m.ok(m.do(applyDatabase("empty", "db", creating)))
 }
+
+func TestAPlainVolumeOfALostClusterIsRestored(t *testing.T) {
+	m := newShop(t).withVolume().withSavedCheckpoint(&checkpointpb.Volume{Name: "data", BackupId: "d"})
+	m.withArchivedBucket().rebuild(false)
+	job := m.startAlone("back", restoreInto("default"))
+	data := restoredFiles()
+	data.Request.Volume.Name = "data"
+	for _, step := range []*commandpb.RestoreAdvance{data, restoredFiles(), advanceTo(deploying), advanceTo(restored)} {
+		m.ok(m.as(job, step))
+	}
+	tx := m.store.Read()
+	if lost := tx.WorkspaceRestore("shop", "default").Lost(); lost != "" || tx.Project("shop").Volume("default", "data") == nil {
+		t.Errorf("%q is still lost, and the volumes are %v", lost, tx.Project("shop").GetVolumes())
+	}
+}
