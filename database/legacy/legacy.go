@@ -3,8 +3,8 @@
 // members, because they do not know what an image has. The next "waypoint up" adds the program to the image, and
 // restarts the members.
 //
-// The scripts are frozen: improve package supervisor instead. Release 0.5 may remove them, if release 0.4 has made a
-// missing program an error, and "waypoint operator upgrade check" names the members that still depend on the scripts.
+// The scripts are frozen: improve package supervisor instead. A release may remove them only if the one before it has
+// made a missing program an error, and its "waypoint operator upgrade check" names the members that depend on them.
 package legacy
 
 import _ "embed"
