@@ -6,9 +6,10 @@
 //	go-api.gz      the names in its public Go packages, see TestProgramsOfAReleaseStillCompile
 //	data-*.tar.gz  data directories that it wrote, see TestStoredDataOpens
 //	queries        the commands that printed what those contain
+//	bucket.tar.gz  a bucket that it wrote, see TestBucketsOfReleasesAreRestored in test/restore
 //	*.sh           scripts that worked with it, see TestScriptsStillWork
 //	machines/      scripts that need a database and a volume, see TestUpgradeKeepsData in test/machines
-//	hosts/         scripts that need whole machines, see TestUpgradeKeepsDatabasesCopiesAndPreviews in test/hosts
+//	hosts/         scripts that need whole machines, see TestUpgradeKeepsBackupsAndCheckpoints in test/hosts
 //
 // The packages command and runner/projectfile test the lists that only they can make.
 package released
