@@ -297,6 +297,7 @@ prepare-current: setup-current
 prepare-faults: setup-test setup-internet setup-faults build
 	@scripts/build-released 0.2 >/dev/null
 	@scripts/build-released 0.3 >/dev/null
+	@scripts/build-released 0.4 >/dev/null
 prepare-hosts: setup-hosts
 	@test/hosts/setup
 	@test/compose/setup

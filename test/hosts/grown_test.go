@@ -54,8 +54,7 @@ func TestAppOfRelease03OutlivesItsOnlyServer(t *testing.T) {
 	l.Use(released)
 	l.Waypoint("machine", "init", "root@a", "-domain="+Domain)
 	deployPage(l, "old")
-	l.Use(Programs())
-	l.Waypoint("machine", "upgrade", approve)
+	upgradeFrom(l, "0.3")
 	l.Waypoint("machine", "add", "root@b", "root@c")
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`(?s)(,manager .*){3}`, "machine", "list") })
 	l.Until(2*time.Minute, func() error {

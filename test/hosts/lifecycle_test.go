@@ -15,6 +15,7 @@ import (
 
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/version"
 )
 
 const approve = "-auto-approve"
@@ -30,14 +31,13 @@ func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
 	wantAll(t, refused(t, l, "machine", "upgrade", approve), "0.3 first")
 	failUpgradeAndGoBack(t, l, from)
 	l.interruptAt("restarting waypoint-server", "machine", "upgrade", from, approve)
-	l.Waypoint("machine", "upgrade", from, approve)
-	l.Waypoint("machine", "upgrade", approve)
+	upgradeFrom(l, "0.2")
 	stop().WantUnnoticed(t)
 
 	for _, name := range []string{"a", "b", "c"} {
 		m := l.Machine(name)
 		m.Run("systemctl is-active waypoint-server waypoint-runner waypoint-machine")
-		harness.Prints(t, m.Command("/var/lib/waypoint-previous/bin/waypoint version -client"), 0, "0.3.")
+		harness.Prints(t, m.Command("/var/lib/waypoint-previous/bin/waypoint version -client"), 0, version.Build().GetPrevious()+".")
 	}
 	harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade"), 0, "already")
 }

@@ -4,6 +4,7 @@ package hosts
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,24 +17,84 @@ import (
 	"waypoint/version"
 )
 
-// TestUpgradeKeepsDatabasesCopiesAndPreviews lets the previous release set up the machines and deploy all projects.
-// Nothing is deployed again before a machine loses power.
-func TestUpgradeKeepsDatabasesCopiesAndPreviews(t *testing.T) {
+// TestUpgradeKeepsBackupsAndCheckpoints lets the previous release set up the machines and a bucket, deploy all projects,
+// back them up and take checkpoints. This build returns to those checkpoints and backups.
+func TestUpgradeKeepsBackupsAndCheckpoints(t *testing.T) {
 	previous := version.Build().GetPrevious()
-	programs := Released(t, previous)
-	l := Start(t, Ready)
-	l.Use(programs)
-	l.Init()
+	l := startWith(t, previous)
+	setUpBucket(l, s3.Serve(t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
+	l.Deploy()
+	live := deployNotes(l, "notes", "", "")
+	visitAll(l, live)()
+
+	projects := []string{"guestbook", live.project}
+	backups := map[string]string{}
+	mark(l, live, markBackedUp)
+	backedUp := slices.Clone(live.confirmed)
+	for _, project := range projects {
+		backups[project] = backUpNow(l, project)
+	}
+	mark(l, live, markCheckpointed)
+	for _, project := range projects {
+		upIn(l, project, nil, "-force") // This takes the checkpoint.
+	}
+	mark(l, live, markLater)
+
+	upgradeAndLosePower(l, previous, live)
+	wantMarks(l, live, markBackedUp, markCheckpointed, markLater)
+	live.confirmed = backedUp
+	for _, project := range projects {
+		l.Waypoint("rollback", "-data", "-project="+project, approve)
+	}
+	wantMarks(l, live, markBackedUp, markCheckpointed)
+	for _, project := range projects {
+		l.Waypoint("backup", "restore", "-project="+project, approve, backups[project])
+	}
+	wantMarks(l, live, markBackedUp)
+	visitAll(l, live)()
+	runReleasedScripts(l, live)
+}
+
+// TestUpgradeKeepsBackupsOfBlocks begins with release 0.3, whose apps have no recipes and whose cluster has no bucket.
+func TestUpgradeKeepsBackupsOfBlocks(t *testing.T) {
+	l := startWith(t, "0.3")
 	l.Deploy()
 	live := deployNotes(l, "notes", "", `backup { volume = "data" }`)
 	visitAll(l, live)()
 	backedUp := backUpWithBlocks(l)
-	preview := previewNotes(l)
+	upgradeAndLosePower(l, "0.3", live)
+	restoreAfterUpgrade(l, live, backedUp)
+}
 
+// startWith starts a lab, and lets an earlier release set up its machines.
+func startWith(t *testing.T, release string) *Lab {
+	programs := Released(t, release)
+	l := Start(t, Ready)
+	l.Use(programs)
+	l.Init()
+	return l
+}
+
+// upgradeFrom takes the machines from a release through each later one to this build, which the laptop then has too.
+func upgradeFrom(l *Lab, release string) {
+	l.t.Helper()
 	l.Use(Programs())
+	all := version.Releases()
+	present := slices.IndexFunc(all, func(row version.ReleaseRow) bool { return row.Name == release })
+	for _, next := range all[present+1 : len(all)-1] {
+		l.Waypoint("machine", "upgrade", "-from="+Released(l.t, next.Name), approve)
+	}
+	l.Waypoint("machine", "upgrade", approve)
+}
+
+// upgradeAndLosePower upgrades a cluster whose sites and preview have visitors. Then the writer of the site's volume loses
+// power, although nothing was deployed again.
+func upgradeAndLosePower(l *Lab, release string, live *site) {
+	t := l.t
+	preview := previewNotes(l, release)
 	stop := l.Visit()
 	verify := visitAll(l, live, preview)
-	l.Waypoint("machine", "upgrade", approve)
+	upgradeFrom(l, release)
 	stop().WantUnnoticed(t)
 	verify()
 	for _, m := range l.Machines {
@@ -52,13 +113,61 @@ func TestUpgradeKeepsDatabasesCopiesAndPreviews(t *testing.T) {
 	stop().WantNoLoss(t)
 	l.PowerOn(lost)
 	l.wantWhole("a", "b", "c")
-	moveTo(l, live.project, "a")
+}
 
-	script, err := filepath.Abs(filepath.Join("../released/testdata", previous, "hosts/json.sh"))
-	must.NoError(t, err)
-	l.show(l.Laptop("bash", "-eux", script))
+// backUpNow returns the ID of a new backup.
+func backUpNow(l *Lab, project string) string {
+	l.t.Helper()
+	printed := l.Waypoint("backup", "now", "-project="+project)
+	match := regexp.MustCompile(`checkpoint (\w{26}) of`).FindStringSubmatch(printed)
+	if match == nil {
+		l.t.Fatal("the output names no backup")
+	}
+	return match[1]
+}
+
+// These are the names of records that show to which time the data has returned.
+const (
+	markBackedUp     = "backedup"
+	markCheckpointed = "checkpointed"
+	markLater        = "later"
+)
+
+// mark writes a record to the guestbook's database and to a site's volume.
+func mark(l *Lab, live *site, name string) {
+	l.t.Helper()
+	must.NoError(l.t, sign(l, name))
+	must.NoError(l.t, live.app.Write(l.t.Context(), newClient(l.Dial), name))
+}
+
+// wantMarks checks that visitors find these marks and no others in the guestbook and in a site. The site must also have
+// all of its confirmed writes.
+func wantMarks(l *Lab, live *site, want ...string) {
+	l.t.Helper()
 	live.wantAll(l)
-	restoreAfterUpgrade(l, live, backedUp)
+	for _, url := range []string{l.URL + "entries", urlOf(live.project) + "?list"} {
+		page, err := l.Get(url)
+		must.NoError(l.t, err)
+		isMissing := func(name string) bool { return !slices.Contains(strings.Fields(page), name) }
+		if got := slices.DeleteFunc([]string{markBackedUp, markCheckpointed, markLater}, isMissing); !slices.Equal(got, want) {
+			l.t.Fatalf("%s has the marks %q, want %q", url, got, want)
+		}
+	}
+}
+
+// runReleasedScripts runs those scripts of all releases that need machines.
+func runReleasedScripts(l *Lab, live *site) {
+	pattern, err := filepath.Abs("../released/testdata/*/hosts/json.sh")
+	must.NoError(l.t, err)
+	scripts, err := filepath.Glob(pattern)
+	if len(scripts) == 0 {
+		l.t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	for _, script := range scripts {
+		moveTo(l, live.project, "a")
+		l.show(l.Laptop("bash", "-eux", script))
+		live.wantAll(l)
+	}
 }
 
 // backUpWithBlocks backs up the notes and the guestbook, and returns a time to which both can be restored.
@@ -71,7 +180,7 @@ func backUpWithBlocks(l *Lab) time.Time {
 	return next
 }
 
-// restoreAfterUpgrade gives the cluster a bucket. It restores a new backup, and then those of the previous release.
+// restoreAfterUpgrade gives the cluster a bucket. It restores a new backup, and then those of the blocks.
 func restoreAfterUpgrade(l *Lab, live *site, backedUp time.Time) {
 	setUpBucket(l, s3.Serve(l.t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
 	wantAll(l.t, l.Waypoint("backup", "now", "-project=notes"), "no recipe")
@@ -92,13 +201,18 @@ func restoreAfterUpgrade(l *Lab, live *site, backedUp time.Time) {
 	must.NoError(l.t, l.wantOutput(`^backed-up$`, "database", "connect", "earlier", "--", "-Atc", names))
 }
 
-// previewNotes makes a preview of the project notes, which must begin with that project's rows.
-func previewNotes(l *Lab) *site {
+// previewNotes lets a release make a public preview of the project notes, which must begin with that project's
+// rows.
+func previewNotes(l *Lab, release string) *site {
 	l.t.Helper()
+	block := "preview {\nfrom = \"default\"\npublic = true\n}"
+	if release == "0.3" { // All of its previews are public.
+		block = `preview { from = "default" }`
+	}
 	l.show(l.Laptop("sh", "-ec", `cd ~/notes
-		echo 'preview { from = "default" }' >>waypoint.hcl
+		echo "$0" >>waypoint.hcl
 		waypoint project apply
-		waypoint preview up 7`))
+		waypoint preview up 7`, block))
 	copied, err := l.Get(urlOf("notes") + "?list")
 	must.NoError(l.t, err)
 	preview := notesAt(l, "notes", urlOf("notes-pr-7"))
