@@ -32,7 +32,7 @@ func architectureNames(t *testing.T, all []source) {
 			t.Fatalf("found no names in %s", page)
 		}
 		for _, m := range found {
-			isFile := slices.Contains([]string{"go", "mod", "proto", "sh", "txt"}, m[2])
+			isFile := slices.Contains([]string{"go", "mod", "proto", "sh", "tar.gz", "txt"}, m[2])
 			if name := m[1] + "." + m[2]; !declared[name] && !isFile {
 				t.Errorf("%s names %s, which does not exist", page, name)
 			}
