@@ -33,6 +33,7 @@ const (
 // operatorCommand is something that the random operator does to the guestbook.
 type operatorCommand struct {
 	name         string
+	lasts        time.Duration // roughly, so that the fault can come at any of its steps
 	takesMachine bool
 	returnsApps  bool
 	// prepare runs before the round, and fills in the functions of an action.
@@ -60,21 +61,22 @@ type action struct {
 }
 
 func operatorCommands() []operatorCommand {
+	const short, medium, long = 15 * time.Second, 40 * time.Second, 80 * time.Second
 	return []operatorCommand{
-		{name: "up", prepare: func(a *action) { a.prepareUp() }},
-		{name: "atomic up", prepare: func(a *action) { a.prepareUp("-atomic") }},
-		{name: "harmful up", prepare: (*action).prepareHarmfulUp},
-		{name: "rollback", returnsApps: true, prepare: (*action).prepareRollback},
-		{name: "backup", prepare: (*action).prepareBackup},
-		{name: "restore", returnsApps: true, prepare: (*action).prepareRestore},
-		{name: "upload", prepare: (*action).prepareUploads},
-		{name: "move", prepare: (*action).prepareMove},
-		{name: "volume backup restore", prepare: (*action).prepareVolumeRestore},
-		{name: "volume snapshot restore", prepare: (*action).prepareSnapshotRestore},
-		{name: "session", prepare: (*action).prepareSession},
-		{name: "fork", prepare: (*action).prepareFork},
-		{name: "drain", takesMachine: true, prepare: (*action).prepareDrain},
-		{name: "reboot", takesMachine: true, prepare: (*action).prepareReboot},
+		{name: "up", lasts: short, prepare: func(a *action) { a.prepareUp() }},
+		{name: "atomic up", lasts: medium, prepare: func(a *action) { a.prepareUp("-atomic") }},
+		{name: "harmful up", lasts: long, prepare: (*action).prepareHarmfulUp},
+		{name: "rollback", lasts: long, returnsApps: true, prepare: (*action).prepareRollback},
+		{name: "backup", lasts: short, prepare: (*action).prepareBackup},
+		{name: "restore", lasts: long, returnsApps: true, prepare: (*action).prepareRestore},
+		{name: "upload", lasts: writingTime, prepare: (*action).prepareUploads},
+		{name: "move", lasts: short, prepare: (*action).prepareMove},
+		{name: "volume backup restore", lasts: short, prepare: (*action).prepareVolumeRestore},
+		{name: "volume snapshot restore", lasts: short, prepare: (*action).prepareSnapshotRestore},
+		{name: "session", lasts: writingTime, prepare: (*action).prepareSession},
+		{name: "fork", lasts: medium, prepare: (*action).prepareFork},
+		{name: "drain", lasts: long, takesMachine: true, prepare: (*action).prepareDrain},
+		{name: "reboot", lasts: long, takesMachine: true, prepare: (*action).prepareReboot},
 	}
 }
 

@@ -149,8 +149,10 @@ func (r *round) play(l *Lab) {
 
 	var running sync.WaitGroup
 	l.t.Cleanup(running.Wait)
+	var busyFor time.Duration
 	for _, a := range r.actions {
 		a.prepare(a)
+		busyFor = max(busyFor, a.delay+a.lasts)
 	}
 	for _, a := range r.actions {
 		running.Go(func() {
@@ -159,7 +161,7 @@ func (r *round) play(l *Lab) {
 			}
 		})
 	}
-	r.pauseUpTo(40 * time.Second)
+	r.pauseUpTo(busyFor)
 	r.logf("fault %q; the writer was %s, the copy %s, and the victim %s", r.fault.name, r.writer.Name, r.copy.Name, r.victim.Name)
 	r.fault.inject(r.trial)
 	for _, m := range l.Machines {
