@@ -46,18 +46,25 @@ func isSpare(db *databasepb.Database) bool {
 	if owner == "" || db.GetRename() != nil {
 		return false
 	}
-	isOfRollback := strings.Contains(owner, "/")
-	return isOfRollback || strings.HasSuffix(db.Name(), "-r"+strings.ToLower(owner[max(0, len(owner)-4):]))
+	return isOfRollback(db) || strings.HasSuffix(db.Name(), "-r"+strings.ToLower(owner[max(0, len(owner)-4):]))
+}
+
+func isOfRollback(db *databasepb.Database) bool {
+	return strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/")
 }
 
 // lastUseOfSpare returns when the last job has ended that could have used a spare database, or has tried to destroy it.
-func lastUseOfSpare(tx *state.Tx, db *databasepb.Database) time.Time {
-	last := db.GetCreatedAt().AsTime()
+// A rollback does not count, because the next one fetches a database of its own.
+func lastUseOfSpare(tx *state.Tx, db *databasepb.Database) (last time.Time) {
+	created := db.GetCreatedAt().AsTime()
+	if !isOfRollback(db) {
+		last = created
+	}
 	for _, job := range tx.JobsOfProject(db.GetApp().GetProject()) {
-		spec := job.GetSpec()
-		couldUse := spec.RestoresWorkspace() || spec.RollsBackData() || spec.Reverts() || spec.AboutDatabase()
-		if couldUse && spec.GetWorkspace() == db.GetApp().GetWorkspace() {
-			last = clock.Later(last, job.GetEndedAt().AsTime())
+		spec, ended := job.GetSpec(), job.GetEndedAt().AsTime()
+		couldUse := spec.RestoresWorkspace() || spec.Reverts() || spec.AboutDatabase()
+		if couldUse && spec.GetWorkspace() == db.GetApp().GetWorkspace() && !ended.Before(created) {
+			last = clock.Later(last, ended)
 		}
 	}
 	return last

@@ -12,7 +12,7 @@ import (
 	"waypoint/rpc/rpctest"
 )
 
-func TestOnlyASpareDatabaseIsDestroyedAfterAnHour(t *testing.T) {
+func TestOnlyASpareDatabaseIsDestroyed(t *testing.T) {
 	const restore, rollback = "01RESTOREABCD", "01UPDATE/db/01CHECKPOINT"
 	for _, c := range []struct {
 		what, name, owner string
@@ -35,7 +35,8 @@ func TestOnlyASpareDatabaseIsDestroyedAfterAnHour(t *testing.T) {
 			})
 			early, _ := nextOfSpares(s.Store.Read(), time.Now().Add(spareAge-time.Second))
 			due, _ := nextOfSpares(s.Store.Read(), time.Now().Add(spareAge))
-			if early != nil || (due != nil) != c.isDestroyed {
+			isUseless := c.isDestroyed && c.owner == rollback // Only a restore that is repeated takes up its spare.
+			if (early != nil) != isUseless || (due != nil) != c.isDestroyed {
 				s.Fatalf("for %s, %v is due after an hour, and %v before", c.what, due, early)
 			}
 			if due == nil {
