@@ -91,6 +91,9 @@ func lastFailure(o *op, job *jobpb.Job, reason string) string {
 	if o.UpdateOf(job) != nil {
 		return reason + `; another job reverts the update: see "waypoint status"`
 	}
+	if job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && o.active(nodeVersion7) {
+		return reason + "; the volume may be incomplete, and its apps stopped: repeat the command"
+	}
 	if startedAttempts(job) == 1 || !o.active(nodeVersion2) {
 		return reason
 	}

@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"waypoint/api/authpb"
@@ -81,6 +82,15 @@ func TestAnAppIsNotRestoredAfterAnotherRelease(t *testing.T) {
 	m.serving("d2")
 	if next := m.store.Read().Job("next"); next.GetState() != jobpb.State_STATE_CANCELED {
 		t.Errorf("the job is %v", next)
+	}
+}
+
+func TestALostRestoreOfAVolumeNamesTheWayOut(t *testing.T) {
+	m := newBackedUp(t)
+	m.running("j", "r", volumeSpec(jobpb.Operation_OPERATION_VOLUME_RESTORE))
+	m.ok(m.lead(&commandpb.JobExpire{Fence: fenceOf("j", 1), Reason: "gone", RestoreId: "next"}))
+	if failure := m.store.Read().Job("j").GetError(); !strings.HasSuffix(failure, "repeat the command") {
+		t.Errorf("the job has failed with %q", failure)
 	}
 }
 
