@@ -110,13 +110,12 @@ func (a *action) call(args ...string) error {
 	return err
 }
 
-// isToBeRepeated reports whether the command's last message, or the status of its workspace, says to run it again.
+// isToBeRepeated reports whether the command's output, or the status of its workspace, says to run it again.
 func (a *action) isToBeRepeated() bool {
 	if a.name == "restore" && a.wantOutput(`waypoint backup restore`, "status", "-workspace=default") == nil {
 		return true
 	}
-	lines := strings.Split(strings.TrimSpace(a.output), "\n")
-	return regexp.MustCompile(`repeat the command|try again|restored again`).MatchString(lines[len(lines)-1])
+	return regexp.MustCompile(`repeat the command|try again|restored again`).MatchString(a.output)
 }
 
 // isReverted reports whether the command has failed, and has said that this changes nothing.
