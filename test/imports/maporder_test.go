@@ -20,31 +20,63 @@ import (
 // except for those of api. Each walk has another order, so nodes would differ.
 func mapOrder(t *testing.T, all []source) {
 	t.Helper()
-	packages := goList(t, "-deps", "-export", root+"/fsm")
-	compiled := compiledImporter(all[0].files, packages)
-	var walks []mapWalk
-	for _, p := range packages {
-		if !matches(p.ImportPath, "* -api") {
-			continue
+	var checked, others []string
+	for _, p := range goList(t, "-deps", root+"/fsm") { // Each package follows those that it imports.
+		if matches(p.ImportPath, "* -api") {
+			checked = append(checked, p.ImportPath)
+		} else {
+			others = append(others, p.ImportPath)
 		}
-		files := slices.DeleteFunc(slices.Clone(all), func(s source) bool { return s.test || s.pkg.ImportPath != p.ImportPath })
-		found, err := mapWalks(files, compiled)
+	}
+	imports := newTypeImporter(t, all[0].files, others...)
+	var walks []mapWalk
+	for _, path := range checked {
+		files := slices.DeleteFunc(slices.Clone(all), func(s source) bool { return s.test || s.pkg.ImportPath != path })
+		info, err := imports.check(files)
 		must.NoError(t, err)
-		walks = append(walks, found...)
+		walks = append(walks, mapWalks(files, info)...)
 	}
 	for _, complaint := range checkMapWalks(walks, unorderedWalks()) {
 		t.Error(complaint)
 	}
 }
 
-// compiledImporter reads the types of packages from the files that the compiler has left in the build cache.
-// That is much faster than reading their source.
-func compiledImporter(files *token.FileSet, packages []goPackage) types.Importer {
+// typeImporter knows the types of the packages that it has checked, and of some libraries. It takes those
+// of the libraries from the build cache, which is much faster than reading their source.
+type typeImporter struct {
+	checked  map[string]*types.Package
+	compiled types.Importer
+}
+
+func newTypeImporter(t *testing.T, files *token.FileSet, libraries ...string) typeImporter {
+	t.Helper()
 	exports := map[string]string{}
-	for _, p := range packages {
+	for _, p := range goList(t, append([]string{"-export"}, libraries...)...) {
 		exports[p.ImportPath] = p.Export
 	}
-	return importer.ForCompiler(files, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	open := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
+	return typeImporter{checked: map[string]*types.Package{}, compiled: importer.ForCompiler(files, "gc", open)}
+}
+
+func (i typeImporter) Import(path string) (*types.Package, error) {
+	if pkg := i.checked[path]; pkg != nil {
+		return pkg, nil
+	}
+	return i.compiled.Import(path)
+}
+
+// check returns the types in the files of one package.
+func (i typeImporter) check(files []source) (*types.Info, error) {
+	var trees []*ast.File
+	for _, s := range files {
+		trees = append(trees, s.tree)
+	}
+	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
+	config := types.Config{Importer: i}
+	path := files[0].pkg.ImportPath
+	pkg, err := config.Check(path, files[0].files, trees, info)
+	i.checked[path] = pkg
+	return info, err
 }
 
 // A mapWalk is code that sees the elements of a map in their random order.
@@ -54,16 +86,7 @@ type mapWalk struct {
 }
 
 // mapWalks returns the walks in the files of one package.
-func mapWalks(files []source, imports types.Importer) ([]mapWalk, error) {
-	var trees []*ast.File
-	for _, s := range files {
-		trees = append(trees, s.tree)
-	}
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
-	config := types.Config{Importer: imports}
-	if _, err := config.Check(files[0].pkg.ImportPath, files[0].files, trees, info); err != nil {
-		return nil, err
-	}
+func mapWalks(files []source, info *types.Info) []mapWalk {
 	var walks []mapWalk
 	for _, s := range files {
 		sorted := map[ast.Expr]bool{}
@@ -89,7 +112,7 @@ func mapWalks(files []source, imports types.Importer) ([]mapWalk, error) {
 			return true
 		})
 	}
-	return walks, nil
+	return walks
 }
 
 // unorderedFunctions are the functions of libraries that reveal the order of a map.
@@ -162,13 +185,13 @@ func TestWalksOverMapsAreFound(t *testing.T) {
 			for range shared.Range {}
 		}
 		func generic[M ~map[int]int](m M) { for range m {} }`)
-	walks, err := mapWalks([]source{s}, compiledImporter(files, goList(t, "-export", "maps", "slices", "strings", "sync")))
+	info, err := newTypeImporter(t, files, "maps", "slices", "strings", "sync").check([]source{s})
 	must.NoError(t, err)
 	exceptions := map[string]string{
 		"p.unordered: maps.Values": "because", "p.unordered: maps.Keys": "because", "p.unordered: shared.Range": "because",
 		"p.generic: range m": "because", "p.ordered: range list": "because",
 	}
-	got := checkMapWalks(walks, exceptions)
+	got := checkMapWalks(mapWalks([]source{s}, info), exceptions)
 	if len(got) != 2 || !strings.HasPrefix(got[0], "p/p.go:10:") || !strings.Contains(got[1], "p.ordered: range list") {
 		t.Errorf("the complaints are %q", got)
 	}
