@@ -15,7 +15,7 @@ import (
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/task"
+	"waypoint/runner/job"
 )
 
 // Archives makes sure that the backups of a workspace's databases reach a checkpoint.
@@ -50,30 +50,26 @@ func (a Archives) AwaitBaseBackups(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-func (a Archives) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (err error) {
+func (a Archives) awaitBaseBackup(ctx context.Context, status *databasepb.Status) error {
 	name := status.GetDatabase().Name()
 	knownFailure := status.GetDatabase().GetBackups().GetStatus().GetBackupFailure().GetAt().AsTime()
-	if lacksBaseBackup(status) {
-		a.job.printf("waiting for a backup of database %s", name)
+	if !lacksBaseBackup(status) {
+		return nil
 	}
-	for began := time.Now(); lacksBaseBackup(status); {
+	a.job.printf("waiting for a backup of database %s", name)
+	return job.Await(ctx, baseBackupLimit, func() (string, error) {
+		status, err := a.job.Find(ctx, name)
 		failure := status.GetDatabase().GetBackups().GetStatus().UnresolvedFailure()
 		switch {
+		case err != nil || !lacksBaseBackup(status):
+			return "", err
 		case failure.GetAt().AsTime().After(knownFailure):
-			return errs.New(errs.Unavailable, "its backup has failed: %s", failure.GetError())
+			return "", errs.New(errs.Unavailable, "its backup has failed: %s", failure.GetError())
 		case status.With(databasepb.Role_ROLE_PRIMARY) == nil:
-			return errs.New(errs.Unavailable, "%s", status.GetSummary())
-		case time.Since(began) > baseBackupLimit:
-			return errs.New(errs.Unavailable, `its backup has not ended yet: see "waypoint database status"`)
+			return "", errs.New(errs.Unavailable, "%s", status.GetSummary())
 		}
-		if err := task.Sleep(ctx, pollEvery); err != nil {
-			return err
-		}
-		if status, err = a.job.Find(ctx, name); err != nil {
-			return err
-		}
-	}
-	return nil
+		return `its backup (see "waypoint database status")`, nil
+	})
 }
 
 func lacksBaseBackup(status *databasepb.Status) bool {

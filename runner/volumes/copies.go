@@ -17,6 +17,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -386,19 +387,14 @@ func (c *Copies) takeSnapshot(
 
 // AwaitDeletion waits until the machines have deleted all volumes of the workspace, which must be removed.
 func (c *Copies) AwaitDeletion(ctx context.Context) error {
-	deadline := time.Now().Add(writerLimit)
-	pause := backoff.New(20*time.Millisecond, time.Second)
-	for {
+	return job.Await(ctx, writerLimit, func() (string, error) {
 		answer, err := c.API.List(ctx, &copiespb.ListRequest{Project: c.Project, Workspace: c.Workspace})
 		if err != nil || len(answer.GetVolumes()) == 0 {
-			return err
+			return "", err
 		}
-		if time.Now().After(deadline) || pause.Wait(ctx) != nil {
-			v := answer.GetVolumes()[0]
-			return errs.New(errs.Deadline, `volume %s is not deleted yet on %s: see "waypoint machine list", and try again`,
-				v.GetName(), holderNames(v))
-		}
-	}
+		v := answer.GetVolumes()[0]
+		return fmt.Sprintf(`the deletion of volume %s on %s (see "waypoint machine list")`, v.GetName(), holderNames(v)), nil
+	})
 }
 
 // await reads a volume until missing returns "" or an error, for at most limit. Otherwise missing returns what is still

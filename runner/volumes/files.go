@@ -196,20 +196,18 @@ func (f *filesJob) serveBackup(ctx context.Context, s Source) error {
 	}
 	defer toolbox.Close(ctx)
 	copies, err := f.job.findCopies(ctx, toolbox)
-	isOlder := err == nil && !copies[0].Time.After(s.Snapshot.GetCreatedAt().AsTime())
-	if s.Snapshot != nil && (isOlder || errs.Is(err, errs.NotFound)) {
+	if s.prefersSnapshot(copies, err) {
 		return f.serveCopies(ctx, s.Snapshot)
 	}
 	if err != nil {
 		return err
 	}
 	f.job.printf("From the backup of %s.\n", TimeText(copies[0].Time))
-	tree := backupTree{ctx: ctx, job: f.job, toolbox: toolbox, copies: copies}
 	if f.access() == jobpb.FilesWork_ACCESS_LIST {
-		return filetree.Serve(f.user, tree)
+		return filetree.Serve(f.user, backupTree{ctx: ctx, job: f.job, toolbox: toolbox, backup: copies[0]})
 	}
 	for _, c := range copies {
-		err = tree.use(c, func(ctx context.Context, repo *restic.Repository) error {
+		err = f.job.readCopy(ctx, toolbox, c, func(ctx context.Context, repo *restic.Repository) error {
 			progress := f.job.startProgress("fetching from " + c.place)
 			return repo.RestorePath(ctx, c.Snapshot, dockervolume.DataDir, f.files.Path, dockervolume.ScratchDir, progress)
 		})
@@ -226,16 +224,7 @@ type backupTree struct {
 	ctx     context.Context
 	job     *openJob
 	toolbox *dockervolume.Toolbox
-	copies  []backupCopy
-}
-
-func (t backupTree) use(c backupCopy, fn repositoryFunc) error {
-	return t.job.withRepository(t.ctx, c.place, t.toolbox, restoreCache, func(ctx context.Context, repo *restic.Repository) error {
-		if _, err := repo.Open(ctx, false); err != nil {
-			return err
-		}
-		return fn(ctx, repo)
-	})
+	backup  backupCopy
 }
 
 func (t backupTree) Do(req filetree.Request, _ io.Reader, out io.Writer) (filetree.Stats, error) {
@@ -246,8 +235,8 @@ func (t backupTree) Do(req filetree.Request, _ io.Reader, out io.Writer) (filetr
 	if req.Action != filetree.ActionList {
 		return filetree.Stats{}, errs.New(errs.Invalid, "this job only lists files")
 	}
-	return filetree.Stats{}, t.use(t.copies[0], func(ctx context.Context, repo *restic.Repository) error {
-		return repo.List(ctx, t.copies[0].Snapshot, dockervolume.DataDir, name, req.Depth, func(e filetree.Entry) {
+	return filetree.Stats{}, t.job.readCopy(t.ctx, t.toolbox, t.backup, func(ctx context.Context, repo *restic.Repository) error {
+		return repo.List(ctx, t.backup.Snapshot, dockervolume.DataDir, name, req.Depth, func(e filetree.Entry) {
 			_ = e.Encode(out) // Serve notices a broken connection.
 		})
 	})

@@ -33,6 +33,12 @@ func (s Source) Name() string { return s.GetVolume().GetName() }
 // NeedsEngine reports whether the copy is made by Fork.Here on the volume's machine, and not by Fork.BySnapshot.
 func (s Source) NeedsEngine() bool { return s.TriesBackups || s.GetCopies() == nil }
 
+// prefersSnapshot reports whether the source has a snapshot, and findCopies has found no newer backup.
+func (s Source) prefersSnapshot(copies []backupCopy, err error) bool {
+	isOlder := err == nil && !copies[0].Time.After(s.Snapshot.GetCreatedAt().AsTime())
+	return s.Snapshot != nil && (isOlder || errs.Is(err, errs.NotFound))
+}
+
 // chooseSource decides what a volume is copied from. The zero time stands for now.
 func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 	s := Source{Volume: v}
@@ -174,12 +180,17 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 // forkBackup forks a volume from its last backup up to the job's time, unless the source's snapshot is newer.
 func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 	if s.Snapshot != nil {
-		backedUpAt, err := j.lastBackup(ctx)
+		toolbox, err := j.volume.Scratch(ctx, j.image())
 		if err != nil {
 			return "", err
 		}
-		if !backedUpAt.After(s.Snapshot.GetCreatedAt().AsTime()) {
+		copies, err := j.findCopies(ctx, toolbox)
+		toolbox.Close(ctx)
+		if s.prefersSnapshot(copies, err) {
 			return Fork{j.Job}.BySnapshot(ctx, s)
+		}
+		if err != nil {
+			return "", err
 		}
 	}
 	toolbox, restored, err := j.fetch(ctx)
@@ -189,23 +200,6 @@ func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 	defer toolbox.Close(ctx)
 	message := fmt.Sprintf("on %s, from the backup of %s", j.volume.Host, TimeText(restored.Time))
 	return message, Fork{j.Job}.copyFiles(ctx, s, j.volume, toolbox)
-}
-
-// lastBackup returns the time of the backup that fetch would get, or the zero time if there is none.
-func (j *openJob) lastBackup(ctx context.Context) (time.Time, error) {
-	toolbox, err := j.volume.Scratch(ctx, j.image())
-	if err != nil {
-		return time.Time{}, err
-	}
-	defer toolbox.Close(ctx)
-	copies, err := j.findCopies(ctx, toolbox)
-	switch {
-	case errs.Is(err, errs.NotFound):
-		return time.Time{}, nil
-	case err != nil:
-		return time.Time{}, err
-	}
-	return copies[0].Time, nil
 }
 
 // copyFiles gives the job's workspace a volume of the source's kind, with the files of a toolbox or else of the volume.

@@ -12,6 +12,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/ids"
+	"waypoint/runner/job"
 	"waypoint/runner/volumes/dockervolume"
 	"waypoint/runner/volumes/restic"
 )
@@ -154,7 +155,7 @@ func (r *Restore) Discard(ctx context.Context) error { return r.replacement.disc
 
 // reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.
 func (j *openJob) reportRestored(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	ctx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	id := j.work.GetVolume().GetId()
 	if !j.hasCopies() {
@@ -205,20 +206,24 @@ func (j *openJob) fetch(ctx context.Context) (*dockervolume.Toolbox, restic.Snap
 
 // fetchCopy restores one copy of a backup into the scratch directory of a toolbox.
 func (j *openJob) fetchCopy(ctx context.Context, toolbox *dockervolume.Toolbox, from backupCopy) error {
-	restore := func(ctx context.Context, repo *restic.Repository) error {
-		progress := j.startProgress("from " + from.place)
+	return j.readCopy(ctx, toolbox, from, func(ctx context.Context, repo *restic.Repository) error {
+		const copiesOnDisk = 2 // The files are copied from the scratch directory into the volume.
+		size, err := repo.Restore(ctx, from.Snapshot, dockervolume.ScratchDir, copiesOnDisk, j.startProgress("from "+from.place))
+		if err == nil {
+			j.printf("%s: restored and verified %s\n", from.place, amount.Bytes(size))
+		}
+		return err
+	})
+}
+
+// readCopy calls fn with the opened repository of one copy of a backup.
+func (j *openJob) readCopy(ctx context.Context, toolbox *dockervolume.Toolbox, from backupCopy, fn repositoryFunc) error {
+	return j.withRepository(ctx, from.place, toolbox, restoreCache, func(ctx context.Context, repo *restic.Repository) error {
 		if _, err := repo.Open(ctx, false); err != nil {
 			return err
 		}
-		const copiesOnDisk = 2 // The files are copied from the scratch directory into the volume.
-		size, err := repo.Restore(ctx, from.Snapshot, dockervolume.ScratchDir, copiesOnDisk, progress)
-		if err != nil {
-			return err
-		}
-		j.printf("%s: restored and verified %s\n", from.place, amount.Bytes(size))
-		return nil
-	}
-	return j.withRepository(ctx, from.place, toolbox, restoreCache, restore)
+		return fn(ctx, repo)
+	})
 }
 
 // findCopies returns the copies of the newest backup that the job allows, at least one.

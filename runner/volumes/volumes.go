@@ -23,6 +23,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/internal/bucket"
+	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/volumes/dockervolume"
 	"waypoint/runner/volumes/keeper"
@@ -32,8 +33,6 @@ import (
 const (
 	// restoreCache is restic's cache for restores. It ends with the container, so everything is read from the store.
 	restoreCache = "/tmp/cache"
-	// recordTimeout limits the recording of a result, which happens even if the job was canceled.
-	recordTimeout = 30 * time.Second
 	// progressInterval is the shortest time between two reports of progress, because each is a command in Raft's log.
 	progressInterval = 5 * time.Second
 )
@@ -133,7 +132,7 @@ func (j *Job) startProgress(doing string) func(percent int) {
 
 // report records what the job has done, even if the job was canceled.
 func (j *openJob) report(ctx context.Context, report *volumepb.ReportRequest) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	ctx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	report.Fence = j.Fence
 	if _, err := j.api().Report(ctx, report); err != nil {
