@@ -140,7 +140,7 @@ func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) 
 	if err != nil || hasCopies {
 		return message, err
 	}
-	if spare.Expires() { // The volume cannot have copies after all, and Docker cannot remove a label.
+	if spare.Expires { // The volume cannot have copies after all, and Docker cannot remove a label.
 		if _, err := r.fetch(ctx, spare, false); err != nil {
 			return "", err
 		}

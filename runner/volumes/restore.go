@@ -139,7 +139,7 @@ func (r *Restore) Install(ctx context.Context) (string, error) {
 	for _, d := range r.replacement.serving {
 		switch {
 		case !d.GetStorage().Has(j.Spec.GetVolume()) || slices.Contains(started, d.GetId()):
-		case j.volume.OnWorker() && recorded.GetMachine() != j.volume.Machine:
+		case j.volume.OnWorker && recorded.GetMachine() != j.volume.Machine:
 			message += fmt.Sprintf("; %s follows when all its volumes are here and its old machine is off or drained",
 				d.GetApp().GetApp())
 		default:

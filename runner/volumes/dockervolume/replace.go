@@ -69,12 +69,6 @@ func (u volumeUser) String() string {
 	return fmt.Sprintf("%s v%s", u.labels[engine.LabelApp], u.labels[engine.LabelVersion])
 }
 
-// OnWorker reports whether the engine is a worker of a swarm, and so cannot move services.
-func (v *Volume) OnWorker() bool {
-	state := v.inventory.Settings.Swarm
-	return state.NodeID != "" && !state.ControlAvailable
-}
-
 // CheckReplace returns an error if Replace could not stop all that uses the volume.
 func (v *Volume) CheckReplace(ctx context.Context, serving []string) error {
 	_, err := v.containerUsers(ctx, serving)

@@ -28,9 +28,6 @@ func (v *Volume) AsScratch(ctx context.Context, image string, expires bool) (*To
 	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{files}})
 }
 
-// Expires reports whether the volume had an expiry when it was opened.
-func (v *Volume) Expires() bool { return v.inventory.Volumes[v.name].Labels[engine.LabelExpires] != "" }
-
 // Remove deletes the volume if it exists, with the toolboxes that a lost job has left on it. It fails if any other
 // container has the volume.
 func (v *Volume) Remove(ctx context.Context) error {

@@ -30,9 +30,11 @@ const (
 
 // Volume is a volume of a project in the engine of this machine, for jobs that back it up or restore it.
 type Volume struct {
-	Host    string // the name of the engine's machine
-	Machine string // the ID of the engine's machine, as in plugin.Volume
-	Exists  bool   // the engine had a volume with this name when it was opened
+	Host     string // the name of the engine's machine
+	Machine  string // the ID of the engine's machine, as in plugin.Volume
+	Exists   bool   // the engine had a volume with this name when it was opened
+	Expires  bool   // that volume had an expiry
+	OnWorker bool   // the engine is a worker of a swarm, and so cannot move services
 
 	engine    *engine.Engine
 	inventory *engine.Inventory // the engine's volumes when this volume was opened
@@ -56,6 +58,8 @@ func Open(ctx context.Context, app plugin.App, name string, output io.Writer) (*
 		Host:      inventory.Settings.Name,
 		Machine:   inventory.Machine(),
 		Exists:    inventory.Contains(name),
+		Expires:   inventory.Volumes[name].Labels[engine.LabelExpires] != "",
+		OnWorker:  inventory.Settings.Swarm.NodeID != "" && !inventory.Settings.Swarm.ControlAvailable,
 		engine:    e,
 		inventory: inventory,
 		app:       app,
