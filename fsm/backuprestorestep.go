@@ -9,6 +9,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -109,6 +110,18 @@ func recordVolumeOfRestore(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoi
 		state.Put(o.WriteTx, row)
 	}
 	return recordPlainVolume(o, name, made)
+}
+
+// awaitVolumeAgain takes a removed volume out of those that an unfinished restore has brought back. The job that has
+// removed it may fail before it has destroyed the whole workspace.
+func awaitVolumeAgain(o *op, removed *copiespb.Volume) {
+	project, workspace := removed.GetProject(), removed.GetWorkspace()
+	if !o.active(nodeVersion7) || !o.Unrestored(project, workspace) {
+		return
+	}
+	r := proto.CloneOf(o.WorkspaceRestore(project, workspace))
+	r.Volumes = slices.DeleteFunc(r.Volumes, func(name string) bool { return name == removed.GetName() })
+	putRestore(o, project, r)
 }
 
 // finishRestoreByDeployment ends a restore whose last apps a job has deployed from the project's files, as apps without

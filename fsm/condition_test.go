@@ -9,7 +9,9 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/updatepb"
+	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -213,6 +215,26 @@ func TestHalfAnImportIsNeitherBackedUpNorRestored(t *testing.T) {
 	restore.Checkpoint.Replace = true
 	m.refusedWith("import -finish", m.do(&commandpb.JobSubmit{Id: "restore", Spec: restore}))
 	m.running("copy", "new", uploadToData())
+}
+
+func TestOnlyItsTrialForksHalfAnImport(t *testing.T) {
+	m := newStores(t)
+	m.halfImported()
+	m.refusedWith("import -finish", m.as(m.startAlone("fork", forkSpec("default", "copy")), &commandpb.ForkBegin{}))
+	trial := forkSpec("default", "trial")
+	trial.Import = &jobpb.ImportWork{Source: "ssh://old/shop"}
+	m.ok(m.as(m.startAlone("trial", trial), &commandpb.ForkBegin{}))
+}
+
+func TestARestoreAwaitsAVolumeAgainThatAnInterruptedDestroyHasRemoved(t *testing.T) {
+	m := newStores(t).withCopies("data")
+	m.halfRestored()
+	m.failJob("restore")
+	token := m.startAlone("destroy", destroySpec("default"))
+	m.ok(m.as(token, &commandpb.VolumesDrop{Request: &volumepb.DropRequest{Fence: fenceOf("destroy", 1)}}))
+	m.failJob("destroy")
+	token = m.startAlone("again", restoreInto("default"))
+	m.refusedWith("volume data is not restored yet", m.as(token, advanceTo(projectpb.Restore_PHASE_DEPLOYING)))
 }
 
 func TestAVolumeThatARestoreCountsAsDoneStays(t *testing.T) {

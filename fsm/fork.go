@@ -93,7 +93,11 @@ func checkForkSource(o *op, spec *jobpb.Spec) error {
 	if spec.GetFork().GetAt() != nil && o.IsDisposable(project, from) {
 		return errs.New(errs.Invalid, "workspace %s is a fork or a preview, and so has no backups: leave out -at", from)
 	}
-	return checkConditions(o, state.WorkspaceRef{Project: project, Workspace: from}, state.ActionFork)
+	var own []state.Condition
+	if spec.GetImport() != nil { // The trial of an import stays offline, and its user knows what it lacks.
+		own = append(own, state.Importing)
+	}
+	return checkConditions(o, state.WorkspaceRef{Project: project, Workspace: from}, state.ActionFork, own...)
 }
 
 // checkForkTarget refuses a workspace that has anything but variables, unless it is the same fork, unfinished.

@@ -151,6 +151,7 @@ func volumesDrop(o *op, c *commandpb.VolumesDrop) (*commandpb.Result, error) {
 		row := proto.CloneOf(v)
 		row.Removed = true
 		putCopies(o, row)
+		awaitVolumeAgain(o, v)
 	}
 	if forget {
 		row := proto.CloneOf(o.Project(project))

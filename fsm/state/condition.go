@@ -95,7 +95,7 @@ var verdicts = [actionCount][conditionCount]verdict{
 	ActionSetVolumeBack:    {refused, allowed, refused, refused, refused, allowed, allowed},
 	ActionRemoveVolume:     {refused, allowed, refused, allowed, refused, allowed, allowed},
 	ActionCheckpoint:       {refused, allowed, allowed, allowed, refused, allowed, allowed},
-	ActionFork:             {refused, allowed, refused, allowed, allowed, allowed, allowed},
+	ActionFork:             {refused, allowed, refused, refused, allowed, allowed, allowed},
 	ActionConnect:          {allowed, allowed, allowed, allowed, refused, allowed, allowed},
 	ActionDrain:            {delayed, delayed, delayed, delayed, delayed, allowed, allowed},
 }
@@ -107,6 +107,7 @@ var verdictsBefore7 = [actionCount][conditionCount]verdict{
 	ActionRestore:       {Importing: allowed},
 	ActionSetVolumeBack: {Restoring: allowed, Forking: allowed, Importing: allowed},
 	ActionRemoveVolume:  {Restoring: allowed, Forking: allowed},
+	ActionFork:          {Importing: allowed},
 	ActionDrain:         {allowed, allowed, allowed, allowed, allowed},
 }
 
