@@ -87,9 +87,11 @@ func (m *model) heal() {
 	m.check()
 }
 
-func TestNoConfirmedWriteIsLost(t *testing.T) {
+func TestNoConfirmedWriteIsLost(t *testing.T) { checkSeeds(t, 0, seeds) }
+
+func checkSeeds(t *testing.T, first uint64, count int) {
 	var generations, confirming int
-	for seed := range uint64(seeds) {
+	for seed := first; seed < first+uint64(count); seed++ {
 		m := newModel(seed, allRules)
 		m.run()
 		m.heal()
@@ -105,7 +107,7 @@ func TestNoConfirmedWriteIsLost(t *testing.T) {
 		generations += len(m.bases)
 		confirming += len(m.confirmed)
 	}
-	if generations < 2*seeds || confirming < 3*seeds/2 {
+	if generations < 2*count || confirming < 3*count/2 {
 		t.Errorf("the runs have only %d generations, of which %d confirm writes", generations, confirming)
 	}
 }
