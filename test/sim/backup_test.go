@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/ids"
+)
+
+// This file follows rpc/checkpoint, and the backups of package runner.
+
+// takeCheckpoint takes the job's checkpoint, and outlasts a takeover.
+func takeCheckpoint(a *attempt) (c *checkpointpb.Checkpoint) {
+	check(a.retry(errs.Conflict, time.Minute, func() { c = takeCheckpointOnce(a) }))
+	return c
+}
+
+func takeCheckpointOnce(a *attempt) *checkpointpb.Checkpoint {
+	a.failIfCanceled()
+	source := a.world.site(state.CheckpointSource(a.spec))
+	c := a.tx.DraftCheckpoint(project, source.workspace)
+	c.Id = ids.New()
+	c.TakenAt = timestamppb.Now()
+	if a.spec.KeepsCheckpoint() {
+		c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool { return db.GetRecord().IsFormer() })
+	}
+	record := &commandpb.CheckpointRecord{Fence: a.fence, Checkpoint: c, Rounds: map[string]*copiespb.Round{}}
+	now := instant{data: dataset{}, acknowledged: maps.Clone(source.acknowledged), halfness: source.halfness()}
+	for _, saved := range c.GetVolumes() {
+		v := a.tx.Copies(saved.GetId())
+		if v == nil {
+			continue
+		}
+		r := writerOf(a.world, v)
+		if r == nil || !a.tx.IsInUse(v) {
+			check(errs.New(errs.Conflict, "volume %s has no writer now", v.GetName()))
+		}
+		record.Rounds[v.GetId()] = r.takeRound(a.world)
+		now.data[v.GetName()] = r.files
+	}
+	for _, db := range c.GetDatabases() {
+		now.data[db.GetName()] = a.storage.databases[db.GetRecord().GetId()]
+	}
+	a.storage.instants[c.GetId()] = now
+	a.happen("%s: checkpoint %s has %v", a.name, c.GetId(), now.data)
+	a.call(record)
+	return a.tx.Checkpoint(c.GetId())
+}
+
+// backUp goes on after the failure of a volume, and then saves a partial checkpoint.
+func backUp(a *attempt) {
+	c := takeCheckpoint(a)
+	request := &checkpointpb.FinishRequest{Fence: a.fence}
+	var failures []error
+	for _, v := range c.GetVolumes() {
+		err := try(func() {
+			host := a.tx.Project(project).Volume(a.site.workspace, v.GetName()).Agent()
+			if host == a.host.name {
+				saveVolume(a, c.GetId(), v.GetName())
+			} else {
+				a.runPartOn(&jobpb.Target{Host: host}, v.GetName(), &jobpb.CheckpointWork{Id: c.GetId(), Save: true})
+			}
+		})
+		if a.isCanceled {
+			check(err)
+		}
+		if err != nil {
+			failures = append(failures, err)
+			request.FailedVolumes = append(request.FailedVolumes, v.GetName())
+		}
+	}
+	if len(failures) == 0 || len(failures) < len(c.GetVolumes())+len(c.GetDatabases()) {
+		a.call(&commandpb.CheckpointFinish{Request: request})
+		checkBackup(a.world, a.tx.Checkpoint(c.GetId()))
+	}
+	check(failures...)
+}
+
+func saveVolume(a *attempt, checkpointID, name string) {
+	a.work("save volume " + name)
+	saved := a.tx.Checkpoint(checkpointID).Volume(name)
+	round := handover.FindSnapshot(a.tx.Copies(saved.GetId()), checkpointID).GetRound()
+	r := a.host.replicas[saved.GetId()]
+	if r == nil || !r.has(round) {
+		fail("this machine lacks the snapshot of volume %s", name)
+	}
+	id := ids.New()
+	a.storage.bucket[id] = a.storage.filesOf(round)
+	store := a.tx.VolumeBackups(project, a.site.workspace, name).GetSchedule().GetStore()
+	a.call(&commandpb.CheckpointSaveVolume{Fence: a.fence, Volume: &checkpointpb.Volume{
+		Name: name, BackupId: id, Repository: &checkpointpb.Repository{Store: store},
+	}})
+}
+
+// dataOfBackup returns what a restore of a saved checkpoint gets.
+func dataOfBackup(w *world, c *checkpointpb.Checkpoint) dataset {
+	data := dataset{}
+	for _, v := range c.GetVolumes() {
+		if v.GetBackupId() != "" {
+			data[v.GetName()] = w.storage.bucket[v.GetBackupId()]
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		data[db.GetName()] = w.storage.instants[c.GetId()].data[db.GetName()]
+	}
+	return data
+}

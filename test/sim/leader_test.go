@@ -1,0 +1,222 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/agent/leader"
+	"waypoint/agent/leader/backups"
+	"waypoint/agent/leader/copies"
+	"waypoint/agent/leader/drain"
+	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/patch"
+	"waypoint/api/clusterpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
+	"waypoint/fsm/state"
+)
+
+// leaderTerm is the term of one leader, with the real tasks.
+type leaderTerm struct {
+	machine *machine
+	number  uint64
+	jobs    *jobs.Jobs
+	tasks   []*process
+}
+
+// leaderTask is the leader.Term of one task. Anything can happen between a plan and each of its commands.
+type leaderTask struct {
+	*process
+	term *leaderTerm
+}
+
+// electLeader gives the cluster a leader if it has a quorum, and takes the leadership from a drained server.
+func electLeader(w *world) {
+	up := slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !m.isOn })
+	isDrained := func(m *machine) bool { return w.tx.Node(m.name).GetDrainedAt() != nil }
+	if w.leader != nil && (len(up) < 2 || !w.leader.machine.isOn || isDrained(w.leader.machine)) {
+		endTerm(w)
+	}
+	if w.leader != nil || len(up) < 2 {
+		return
+	}
+	w.term++
+	term := &leaderTerm{machine: pick(w, slices.DeleteFunc(up, isDrained)...), number: w.term}
+	term.jobs = jobs.New(jobs.Config{Store: w.store})
+	term.jobs.BeginTerm()
+	w.leader = term
+	w.happen("%s leads in term %d", term.machine.name, term.number)
+	start := func(name string, run func(leaderTask)) {
+		term.tasks = append(term.tasks, spawn(w, "leader/"+name, func(p *process) { run(leaderTask{p, term}) }))
+	}
+	start("jobs", func(t leaderTask) { t.follow(time.Second, t.planJobs) })
+	start("copies", func(t leaderTask) { t.follow(5*time.Second, copies.Plan) })
+	start("backups", func(t leaderTask) { t.follow(15*time.Second, backups.Plan) })
+	start("manifests", func(t leaderTask) { t.follow(time.Minute, planManifest) })
+	start("contact", leaderTask.watchMachines)
+	start("drain", leaderTask.drainMachines)
+	start("patch", leaderTask.patchMachines)
+}
+
+// endTerm stops the leader's tasks. The commands that they were about to send arrive in a later term.
+func endTerm(w *world) {
+	for _, p := range w.leader.tasks {
+		p.stop()
+	}
+	w.leader = nil
+}
+
+// Apply implements leader.Term.
+func (t leaderTask) Apply(_ context.Context, command *commandpb.Command) (*commandpb.Result, error) {
+	command.Term = t.term.number
+	if t.chance(0.3) {
+		pauseBefore(t.process, command)
+	}
+	result := t.apply(t.name, command)
+	return result, errorOf(result)
+}
+
+// follow is leader.Loop.Run. The task notices a change of the state, or a deadline, up to delay late.
+func (t leaderTask) follow(delay time.Duration, plan leader.Plan) {
+	const refusedPause = 10 * time.Second
+	for {
+		seen := t.index
+		due, wait := plan(t.tx, time.Now())
+		refused := 0
+		for _, kind := range due {
+			if _, err := t.Apply(t.ctx, &commandpb.Command{Kind: kind}); err != nil {
+				refused++
+			}
+		}
+		switch {
+		case len(due) == 0:
+			t.awaitChange(seen, delay, wait)
+		case refused == len(due):
+			t.sleep(refusedPause)
+		default:
+			t.pause()
+		}
+	}
+}
+
+func (t leaderTask) awaitChange(seen uint64, delay, limit time.Duration) {
+	notBefore := time.Now().Add(t.upTo(delay + 1))
+	t.pause()
+	limit = min(max(limit, time.Until(notBefore)), 24*time.Hour)
+	t.waitUntil(limit, func() bool { return t.index != seen && !time.Now().Before(notBefore) })
+}
+
+func (t leaderTask) planJobs(tx *state.Tx, _ time.Time) (due []commandpb.Kind, _ time.Duration) {
+	expired, selected, wait := t.term.jobs.Plan(tx, nil)
+	for _, end := range expired {
+		due = append(due, &commandpb.Command_JobExpire{JobExpire: end})
+	}
+	for _, a := range selected {
+		due = append(due, &commandpb.Command_JobAssign{JobAssign: &commandpb.JobAssign{Id: a.Job.GetId(), RunnerId: a.RunnerID}})
+	}
+	return due, wait
+}
+
+// planManifest stands in for the task that writes the manifest to the bucket. Only what that names is tested.
+func planManifest(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
+	report := &commandpb.ManifestReport{Folder: tx.Bucket().GetFolder(), TakenAt: timestamppb.New(now)}
+	for _, site := range tx.SitesToRestore() {
+		if id := site.GetCheckpointId(); id != "" {
+			report.CheckpointIds = append(report.CheckpointIds, id)
+		}
+	}
+	if slices.Equal(report.GetCheckpointIds(), tx.Bucket().GetManifestCheckpoints()) {
+		return nil, time.Hour
+	}
+	return []commandpb.Kind{&commandpb.Command_ManifestReport{ManifestReport: report}}, 0
+}
+
+func (t leaderTask) watchMachines() {
+	watcher := copies.Task{
+		Store:   t.store,
+		Silence: func(node string) time.Duration { return t.machine(node).silence() },
+		Answers: func(_ context.Context, m *machinepb.Machine) bool { return t.machine(m.GetName()).isOn },
+		Now:     time.Now,
+		Logger:  hclog.NewNullLogger(),
+	}
+	isInDoubt := func(m *machine) bool { return !m.isOn || m.row().GetDownSince() != nil }
+	hasWork := func() bool { return slices.ContainsFunc(t.machines, isInDoubt) }
+	for {
+		t.waitUntil(patience, hasWork)
+		for known := (copies.Signs{}); hasWork(); t.sleep(time.Second) {
+			watcher.CheckMachines(t.ctx, t, known)
+		}
+	}
+}
+
+func (t leaderTask) drainMachines() {
+	drainer := drain.Task{Store: t.store, Servers: t, Waiting: jobs.Waiting, Now: time.Now, Logger: hclog.NewNullLogger()}
+	needsLeader := func(m *machine) bool {
+		row := m.row()
+		return row.GetDrain() != nil || row.GetSpreadBootId() != row.GetFacts().GetBootId()
+	}
+	isAboutMachine := func(job *jobpb.Job) bool { return job.GetSpec().AboutMachine() }
+	hasWork := func() bool {
+		return slices.ContainsFunc(t.machines, needsLeader) || slices.ContainsFunc(activeJobs(t.world), isAboutMachine)
+	}
+	for {
+		_ = drainer.Round(t.ctx, t, t.tx) // The trace has the refusals, and the next round tries again.
+		t.sleep(t.upTo(3 * time.Second))
+		t.waitUntil(patience, hasWork)
+	}
+}
+
+// DrainStatus implements drain.Servers.
+func (t leaderTask) DrainStatus(_ context.Context, req *clusterpb.DrainStatusRequest) (*clusterpb.DrainStatusResponse, error) {
+	m := t.machine(req.GetNode())
+	status := &clusterpb.DrainStatusResponse{Stopped: !m.isOn, Leader: m == t.term.machine, Voters: 3, Needed: 2}
+	for _, other := range t.machines {
+		if other != m && other.isOn {
+			status.Ready++
+		}
+	}
+	return status, nil
+}
+
+// Members implements drain.Servers.
+func (t leaderTask) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
+	answer := &clusterpb.MembersResponse{}
+	for _, m := range t.machines {
+		if m.isOn {
+			answer.Members = append(answer.Members, &clusterpb.Member{Node: m.node(), AppliedIndex: t.index})
+		}
+	}
+	return answer, nil
+}
+
+func (t leaderTask) patchMachines() {
+	patcher := patch.Task{Loop: leader.Loop{Store: t.store}, List: t.listMachines, Trial: t.tryMachine}
+	t.follow(5*time.Second, patcher.Plan(t.ctx))
+}
+
+// listMachines answers with a check that finds nothing.
+func (t leaderTask) listMachines(context.Context, *machinepb.ListRequest) (*machinepb.ListResponse, error) {
+	answer := &machinepb.ListResponse{Check: &machinepb.CheckResponse{Survives: true}}
+	for _, m := range t.machines {
+		answer.Check.Machines = append(answer.Check.Machines, &machinepb.Check{Machine: m.name})
+		status := &machinepb.Status{Machine: m.row(), Registered: true, Up: m.isOn}
+		if m == t.term.machine {
+			status.Roles = []string{"leader"}
+		}
+		answer.Machines = append(answer.Machines, status)
+	}
+	return answer, nil
+}
+
+func (t leaderTask) tryMachine(_ context.Context, name string) error {
+	if !t.machine(name).isOn {
+		return errors.New("the machine is off")
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
+	"waypoint/internal/backup"
+	"waypoint/internal/task"
+)
+
+// settle runs after the faults. The user takes the ways out that the product names, and the cluster does the rest.
+func settle(p *process) {
+	awaitRest(p)
+	for _, name := range []string{mainWorkspace, copyWorkspace, trialWorkspace} {
+		s := p.site(name)
+		err := try(func() { finishOperations(p, s) })
+		if err != nil && s.isHalfDestroyed {
+			runWorkspaceDestroy(p, s) // That command has failed too, and has said to repeat it.
+		} else {
+			check(err)
+		}
+	}
+	removeTrial(p)
+	main := p.site(mainWorkspace)
+	if !main.serves() {
+		runUp(p, main, false)
+	}
+	awaitRest(p)
+	written := visitPart(main, main.parts()[0])
+	if written.isEmpty() && p.storage.writes < 64*len(written) {
+		fail("the site takes no writes")
+	}
+	awaitBackupOf(p, main)
+	awaitRest(p)
+	if len(leftovers(p.world)) == 0 {
+		return
+	}
+	// Spares and half-filled volumes go when they are old. Nothing runs now, so the clock can jump.
+	p.tracef("days pass, with %q", leftovers(p.world))
+	_ = task.Sleep(p.ctx, spareLifetime)
+	isClean := func() bool { return business(p.world) == "" && len(leftovers(p.world)) == 0 }
+	if !p.waitUntil(patience, isClean) {
+		fail("days later, the cluster still has %q", leftovers(p.world))
+	}
+}
+
+// awaitRest waits until the cluster does nothing by itself. It resumes a machine that stays drained.
+func awaitRest(p *process) {
+	var busy string
+	isAtRest := func() bool {
+		busy = business(p.world)
+		return busy == ""
+	}
+	isLeftDrained := func() bool {
+		drain := p.tx.MachineWithDrain().GetDrain()
+		return drain.GetReason() == machinepb.Drain_REASON_MANUAL && drain.GetPhase() != machinepb.Drain_PHASE_RESUMING
+	}
+	for p.waitUntil(patience, func() bool { return isAtRest() || isLeftDrained() }) && isLeftDrained() {
+		ask(p, &commandpb.MachineResume{Name: p.tx.MachineWithDrain().GetName()})
+	}
+	if busy != "" {
+		fail("the cluster does not come to rest: %s", busy)
+	}
+}
+
+// business says what the cluster is doing, or returns "".
+func business(w *world) string {
+	isOff := func(m *machine) bool { return !m.isOn || m.idleAt != w.version }
+	isChanging := func(v *copiespb.Volume) bool { return v.GetRemoved() || (v.GetFill() == nil && !w.tx.IsInUse(v)) }
+	switch {
+	case len(activeJobs(w)) > 0:
+		return "it has jobs"
+	case slices.ContainsFunc(w.machines, isOff):
+		return "a machine is off or busy"
+	case len(w.tx.Updates()) > 0:
+		return "a workspace is held"
+	case w.tx.MachineWithDrain() != nil:
+		return "a machine has a drain"
+	case w.tx.PatchRound().Runs():
+		return "it patches machines"
+	case w.tx.TestFork() != nil:
+		return "it tests a backup"
+	case slices.ContainsFunc(w.tx.AllCopies(), isChanging):
+		return "a volume is not in use"
+	}
+	return ""
+}
+
+// finishOperations repeats the commands that were interrupted. Without faults, each must succeed at once.
+func finishOperations(p *process, s *site) {
+	if r := p.tx.WorkspaceRestore(project, s.workspace); r.IsUnfinished() {
+		if r.GetPhase() == projectpb.Restore_PHASE_DEPLOYING && hasMissingVolume(s) {
+			runUp(p, s, false)
+		} else {
+			restoreBackup(p, s, p.tx.Checkpoint(r.GetCheckpointId()))
+		}
+		p.reach("the end of an interrupted restore")
+	}
+	if isHalfImported(p.tx, s) {
+		finishImport(p, s)
+		p.reach("the end of an interrupted import")
+	}
+	if fork := p.tx.Fork(project, s.workspace); fork != nil && !fork.GetComplete() {
+		runWorkspaceDestroy(p, s)
+	}
+}
+
+// awaitBackupOf waits until the schedule has saved all that a site has now.
+func awaitBackupOf(p *process, s *site) {
+	now := time.Now()
+	isSaved := func() bool { return newestBackup(s).GetTakenAt().AsTime().After(now) }
+	if !p.waitUntil(2*backup.Every, isSaved) {
+		fail("the backups do not go on: %s", p.tx.WorkspaceBackupProblem(p.tx.WorkspaceBackup(project, s.workspace), time.Now()))
+	}
+}
+
+// leftovers describes what only unfinished operations may have.
+func leftovers(w *world) (left []string) {
+	add := func(format string, args ...any) { left = append(left, fmt.Sprintf(format, args...)) }
+	for s := range w.storage.spares {
+		add("the spare volume %s on %s", s.name, s.machine)
+	}
+	for _, db := range w.tx.Databases(nil) {
+		if isSpare(w, db) {
+			add("the spare database %s", db.Name())
+		}
+	}
+	for _, c := range w.tx.Checkpoints(project, "") {
+		if c.GetKept().IsOpen() || (c.GetKept() == nil && c.GetSavedAt() == nil) {
+			add("the unfinished checkpoint %s", c.GetId())
+		}
+	}
+	for _, v := range w.tx.AllCopies() {
+		if v.GetFill() != nil || len(v.GetConfirmers())+1 < int(v.GetOptions().GetCopies()) || len(v.GetDeposed()) > 0 {
+			add("the volume %s, which is half filled or lacks a copy", v.GetId())
+		}
+		for _, s := range v.GetSnapshots() {
+			if s.GetKind() == copiespb.Snapshot_KIND_BACKUP || (s.GetOfCheckpoint() && w.tx.Checkpoint(s.GetId()) == nil) {
+				add("the snapshot %s, which nothing needs", s.GetId())
+			}
+		}
+	}
+	slices.Sort(left)
+	return left
+}
+
+// isSpare reports whether a database was fetched under the name of a spare, and has replaced none.
+func isSpare(w *world, db *databasepb.Database) bool {
+	return w.storage.spareDatabases[db.GetId()] && db.GetRename() == nil
+}

@@ -1,0 +1,127 @@
+package sim
+
+import (
+	"flag"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "the first seed of TestSeeds, in the place of the fixed ones")
+	seedCount = flag.Uint64("seeds", 1, "how many seeds to run from -seed on")
+	trace     = flag.Bool("trace", false, "print the trace of each run")
+)
+
+const (
+	fixedSeeds    = 60
+	maxFixedSeeds = 500
+	// The twin triples the time of a run, so it checks one in so many seeds.
+	twinEveryFixed = 4
+	twinEveryLong  = 100
+	// maxFailures ends a test whose seeds keep failing.
+	maxFailures = 50
+)
+
+// run simulates one seed with a fake clock.
+func run(t *testing.T, seed uint64, o options) (r result) {
+	synctest.Test(t, func(t *testing.T) {
+		cryptotest.SetGlobalRandom(t, seed)
+		r = simulate(t.Context(), seed, o)
+	})
+	return r
+}
+
+// runSeeds reports the seeds that violate something, and the trace of the first. It returns what the runs have reached.
+func runSeeds(t *testing.T, first, count, twinEvery uint64) map[string]int {
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // A run keeps little, and makes much garbage.
+	reached := map[string]int{}
+	failures := 0
+	for seed := first; seed < first+count && failures < maxFailures; seed++ {
+		o := options{hasTwin: seed%twinEvery == 0, isTraced: *trace}
+		r := run(t, seed, o)
+		for what, times := range r.reached {
+			reached[what] += times
+		}
+		if r.violation != "" && failures == 0 && !o.isTraced {
+			o.isTraced = true
+			r.trace = run(t, seed, o).trace
+		}
+		if o.isTraced {
+			t.Logf("the trace of seed %d:\n%s", seed, formatTrace(r.trace))
+		}
+		if r.violation != "" {
+			failures++
+			t.Errorf("%s\nrepeat this with: go test ./test/sim -run=TestSeeds -seed=%d", formatTrace([]string{r.violation}), seed)
+		}
+	}
+	return reached
+}
+
+func TestSeeds(t *testing.T) {
+	switch {
+	case *firstSeed != 0 && *seedCount == 1:
+		runSeeds(t, *firstSeed, 1, 1)
+	case *firstSeed != 0:
+		checkReached(t, runSeeds(t, *firstSeed, *seedCount, twinEveryLong))
+	default:
+		checkReached(t, runFixedSeeds(t))
+	}
+}
+
+// runFixedSeeds adds the next seeds while something rare has not happened, because any change of the product gives the
+// seeds other courses.
+func runFixedSeeds(t *testing.T) map[string]int {
+	const batch = 10
+	reached := runSeeds(t, 1, fixedSeeds, twinEveryFixed)
+	isMissing := func(what string) bool { return reached[what] == 0 }
+	for last := uint64(fixedSeeds); last < maxFixedSeeds && !t.Failed() && slices.ContainsFunc(goals(), isMissing); last += batch {
+		for what, times := range runSeeds(t, last+1, batch, twinEveryLong) {
+			reached[what] += times
+		}
+	}
+	return reached
+}
+
+// goals lists what must happen in some run.
+func goals() []string {
+	wanted := []string{
+		"a visitor's write", "a late command", "an atomic update", "the revert of an update", "the test of a backup",
+		"the trial of an import", "the end of an interrupted restore", "the end of an interrupted import",
+	}
+	for _, c := range userCommands() {
+		wanted = append(wanted, "waypoint "+c.name)
+	}
+	for _, operation := range slices.Sorted(maps.Keys(jobModels())) {
+		wanted = append(wanted, operation.String())
+	}
+	for _, f := range allFaults() {
+		wanted = append(wanted, f.name)
+	}
+	return wanted
+}
+
+// checkReached keeps the simulation from going hollow.
+func checkReached(t *testing.T, reached map[string]int) {
+	for _, what := range goals() {
+		t.Logf("%7d times %s", reached[what], what)
+		if reached[what] == 0 {
+			t.Errorf("no run has reached %s", what)
+		}
+	}
+}
+
+func TestASeedRepeatsItsRun(t *testing.T) {
+	for seed := range uint64(3) {
+		first := run(t, seed, options{isTraced: true})
+		second := run(t, seed, options{isTraced: true})
+		for i, line := range first.trace {
+			if i >= len(second.trace) || line != second.trace[i] {
+				t.Fatalf("the second run of seed %d differs in the last of these lines:\n%s", seed, formatTrace(first.trace[:i+1]))
+			}
+		}
+	}
+}

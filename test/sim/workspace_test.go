@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"maps"
+	"strings"
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+)
+
+// This file follows the jobs of package runner that fork and destroy a workspace.
+
+func forkWorkspace(a *attempt) {
+	a.call(&commandpb.ForkBegin{})
+	if a.tx.Fork(project, a.site.workspace).GetComplete() {
+		return
+	}
+	if hasMissingVolume(a.world.site(a.spec.GetFork().GetFrom())) {
+		fail("a volume of the source is missing")
+	}
+	// Until there is a checkpoint, nobody knows what the fork is to have. It certainly lacks a new write.
+	a.site.beginReplacement("the fork", dataset{"the data of its source": a.storage.newWrite()})
+	a.call(&commandpb.ForkCopy{})
+	c := takeCheckpoint(a)
+	source := a.storage.instants[c.GetId()]
+	isTrial := a.spec.GetImport() != nil // A trial starts on files that were copied while they changed.
+	if source.halfness == "" || isTrial {
+		a.site.replacement.wanted = dataset{}
+	}
+	for _, saved := range c.GetDatabases() {
+		name := saved.GetName()
+		if readyDatabase(a, name) == nil {
+			a.site.replacement.wanted[name] = source.data[name]
+			createDatabase(a, name, &databasepb.Spec{Replaced: saved.GetRecord().IsFormer()}, source.data[name])
+		}
+	}
+	for _, name := range a.shape.volumes {
+		hasSource := a.tx.Project(project).Volume(c.GetWorkspace(), name) != nil
+		if hasSource && presentVolume(a.site, name) == nil {
+			a.site.replacement.wanted[name] = source.data[name]
+			forkVolume(a, name, c.Volume(name).GetSnapshotId())
+		}
+	}
+	a.call(&commandpb.ForkFinish{})
+	a.site.endReplacement()
+}
+
+// forkVolume outlasts a move or a takeover of the source.
+func forkVolume(a *attempt, name, snapshotID string) {
+	request := &volumepb.ForkRequest{Fence: a.fence, Name: name, SnapshotId: snapshotID}
+	check(a.retry(errs.Conflict, time.Minute, func() { a.call(&commandpb.VolumeFork{Id: ids.New(), Request: request}) }))
+	endFill(a, a.site.volume(name).GetId())
+}
+
+func destroyWorkspace(a *attempt) {
+	s := a.site
+	destroyApps(a)
+	for _, db := range s.databases() {
+		beginDestroying(a, db)
+		s.giveUp(db.Name(), content{})
+		s.isHalfDestroyed = true
+		destroyDatabase(a, db)
+	}
+	awaitReaders(a)
+	a.call(&commandpb.VolumesDrop{Request: &volumepb.DropRequest{Fence: a.fence}})
+	clear(s.acknowledged)
+	s.isHalfDestroyed = true
+	for _, m := range a.machines {
+		if m != a.host {
+			a.runPartOn(&jobpb.Target{Host: m.name}, "", nil)
+		}
+	}
+	removeLeftovers(a)
+	a.await("the machines to delete the volumes", writerLimit, func() bool {
+		return len(a.tx.CopiesEverOfWorkspace(project, s.workspace)) == 0
+	})
+	a.call(&commandpb.VolumesDrop{Request: &volumepb.DropRequest{Fence: a.fence, Forget: true}})
+	a.call(&commandpb.WorkspaceForget{})
+	s.replacement = nil
+	s.isHalfDestroyed = false
+}
+
+// removeLeftovers removes the Docker volumes of the job's workspace from this machine.
+func removeLeftovers(a *attempt) {
+	a.work("remove the leftovers")
+	maps.DeleteFunc(a.storage.spares, func(s spare, _ fetchedFiles) bool {
+		return s.machine == a.host.name && strings.HasPrefix(s.name, a.site.workspace+"_")
+	})
+}
