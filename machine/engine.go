@@ -25,7 +25,7 @@ const (
 
 // survey is what this machine's Docker engine knows. It is empty if the engine does not answer.
 type survey struct {
-	dataDir string
+	dirs docker.Dirs
 	// members are the addresses of the swarm's nodes, whether or not the cluster knows their machines.
 	members []netip.Addr
 	// isAnswer is true if the engine has said which members it knows.
@@ -77,7 +77,7 @@ func surveyEngine(ctx context.Context) (survey, error) {
 	if err != nil {
 		return survey{}, err
 	}
-	found := survey{dataDir: answer.Info.DockerRootDir}
+	found := survey{dirs: docker.DirsOf(answer.Info)}
 	own := answer.Info.Swarm
 	found.add(own.NodeAddr)
 	for _, manager := range own.RemoteManagers {

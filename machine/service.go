@@ -210,9 +210,9 @@ func (s *Service) keep(ctx context.Context) error {
 		case found := <-s.surveys:
 			wishes = s.wishes
 			k.swarm.note(found, time.Now())
-			if found.dataDir != "" {
-				k.dataDir = found.dataDir
-				s.engine.dataDir.Store(found.dataDir)
+			if found.dirs.Data != "" {
+				k.dataDir = found.dirs.Data
+				s.engine.dirs.Store(found.dirs)
 			}
 		case <-s.rulesChanged:
 			if err := task.Sleep(ctx, settleTime); err != nil {

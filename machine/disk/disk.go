@@ -43,8 +43,10 @@ const (
 // Config is what a Monitor needs.
 type Config struct {
 	Engine docker.Engine
-	// DataDir returns where the engine has its data, or "" while that is not known.
-	DataDir func() string
+	// Dirs returns where the engine has its files. They are empty while that is not known.
+	Dirs func() docker.Dirs
+	// IsForLayers selects the disk of the layers instead of that of the data. If both are one disk, such a monitor idles.
+	IsForLayers bool
 	// Measure is diskspace.Measure.
 	Measure func(path string) (diskspace.Usage, error)
 	// KillBuilds kills all builds for a reason, and reports whether there were any.
@@ -55,7 +57,7 @@ type Config struct {
 	Logger     hclog.Logger
 }
 
-// Monitor looks after the disk of one engine.
+// Monitor looks after one disk of an engine.
 type Monitor struct {
 	cfg     Config
 	ledger  ledger
@@ -81,11 +83,26 @@ func (m *Monitor) Incidents() []*machinepb.Incident {
 // Run watches the disk until ctx ends. Paused containers stay paused.
 func (m *Monitor) Run(ctx context.Context) error { return task.Run(ctx, m.watchGrowth, m.watchCaches) }
 
+// dir returns a directory on the monitor's disk, or "" if it has none.
+func (m *Monitor) dir() string {
+	dirs := m.cfg.Dirs()
+	switch {
+	case !m.cfg.IsForLayers:
+		return dirs.Data
+	case isSameFileSystem(dirs.Layers, dirs.Data):
+		return ""
+	}
+	return dirs.Layers
+}
+
+// has reports whether a path is on the monitor's disk.
+func (m *Monitor) has(path string) bool { return isSameFileSystem(path, m.dir()) }
+
 // poll calls fn with the usage of the disk until ctx ends, and logs each cause of failure once.
 func (m *Monitor) poll(ctx context.Context, failure string, fn func(diskspace.Usage) error) error {
 	var causes logonce.Filter
 	for task.Sleep(ctx, pollInterval) == nil {
-		dir := m.cfg.DataDir()
+		dir := m.dir()
 		if dir == "" {
 			continue
 		}
@@ -134,11 +151,11 @@ func (m *Monitor) round(ctx context.Context, now time.Time) error {
 		return err
 	}
 	defer engine.Close()
-	sources, err := measure(ctx, engine, m.cfg.DataDir())
+	sources, err := m.measure(ctx, engine)
 	if err != nil {
 		return err
 	}
-	usage, err := m.cfg.Measure(m.cfg.DataDir())
+	usage, err := m.cfg.Measure(m.dir())
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,9 +31,10 @@ func withFree(t *testing.T, mebibytes uint64) Config {
 		t.Skip(err)
 	}
 	dockerd.Need(t)
+	data := filepath.Join(dir, "data")
 	return Config{
-		Engine:  docker.Engine{Host: os.Getenv("DOCKER_HOST")},
-		DataDir: func() string { return filepath.Join(dir, "data") },
+		Engine: docker.Engine{Host: os.Getenv("DOCKER_HOST")},
+		Dirs:   func() docker.Dirs { return docker.Dirs{Data: data, Layers: data} },
 		Measure: func(path string) (diskspace.Usage, error) {
 			usage, err := diskspace.Measure(path)
 			usage.Size = 10 << 30
@@ -105,10 +107,34 @@ func TestGrowersArePausedUntilThereIsRoom(t *testing.T) {
 	runUntil(t, withFree(t, 5000), "a new monitor resumes only the growers", func() bool { return pausedNames(t) == "large" })
 }
 
+func TestEachDiskHasOnlyItsOwnSources(t *testing.T) {
+	cfg := withFree(t, 100)
+	cfg.IsForLayers = true
+	if dir := New(cfg).dir(); dir != "" {
+		t.Errorf("a second monitor watches %s, although the engine has one disk", dir)
+	}
+
+	// The engine's own directory is a file system of its own.
+	dirs := docker.Dirs{Data: cfg.Dirs().Data, Layers: t.TempDir()}
+	cfg.Dirs = func() docker.Dirs { return dirs }
+	startApp(t, "web", "web")
+	for isForLayers, want := range map[bool]string{true: "app/", false: "volume/"} {
+		cfg.IsForLayers = isForLayers
+		engine, err := cfg.Engine.Connect()
+		must.NoError(t, err)
+		defer engine.Close()
+		sources, err := New(cfg).measure(t.Context(), engine)
+		must.NoError(t, err)
+		if keys := slices.Collect(maps.Keys(sources)); len(keys) != 1 || !strings.HasPrefix(keys[0], want) {
+			t.Errorf("the sources are %v, want only one that begins with %s", keys, want)
+		}
+	}
+}
+
 func TestBuildsAreKilledWhenOtherFilesGrow(t *testing.T) {
 	m := New(withFree(t, 100))
 	must.NoError(t, m.round(t.Context(), time.Now()))
-	file := filepath.Join(m.cfg.DataDir(), "built")
+	file := filepath.Join(m.dir(), "built")
 	must.NoError(t, os.WriteFile(file, make([]byte, 60<<20), 0o600))
 	defer os.Remove(file)
 	must.NoError(t, m.round(t.Context(), time.Now()))
@@ -137,6 +163,14 @@ func TestPruningRemovesOnlyCaches(t *testing.T) {
 	if !hasCache() || !strings.Contains(volumes(), "idle") {
 		t.Error("fresh caches were removed from a disk that is only filling up")
 	}
+	withoutLayers := withFree(t, 1200)
+	dirs := docker.Dirs{Data: withoutLayers.Dirs().Data, Layers: dir}
+	withoutLayers.Dirs = func() docker.Dirs { return dirs }
+	must.NoError(t, New(withoutLayers).prune(t.Context()))
+	if !hasCache() {
+		t.Error("BuildKit has lost its cache for the sake of another disk")
+	}
+	dockerd.Docker(t, "volume", "create", "--label="+packLabel+"=idle", "waypoint-pack-idle")
 	runUntil(t, withFree(t, 1200), "only the idle volume is gone", func() bool { return volumes() == "data waypoint-pack-busy" })
 	if hasCache() {
 		t.Error("BuildKit still has its cache")

@@ -48,7 +48,7 @@ func (m *Monitor) prune(ctx context.Context) error {
 	const day = 24 * time.Hour
 	var failures []error
 	for _, age := range []time.Duration{7 * day, day, time.Hour, 0} {
-		usage, err := m.cfg.Measure(m.cfg.DataDir())
+		usage, err := m.cfg.Measure(m.dir())
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,12 @@ func (m *Monitor) prune(ctx context.Context) error {
 		if usage.Free >= wanted {
 			break
 		}
-		failures = append(failures, m.pruneBuildKit(ctx, engine, age), m.pruneBuildpacks(ctx, engine, age))
+		if m.has(m.cfg.Dirs().Layers) {
+			failures = append(failures, m.pruneBuildKit(ctx, engine, age))
+		}
+		if m.has(m.cfg.Dirs().Data) {
+			failures = append(failures, m.pruneBuildpacks(ctx, engine, age))
+		}
 	}
 	return errors.Join(failures...)
 }

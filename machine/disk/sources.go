@@ -39,10 +39,12 @@ type source struct {
 	running, paused []string // the IDs of the containers that can write to it
 }
 
-// measure returns the sources of an engine, by keys that stay the same.
-func measure(ctx context.Context, engine *client.Client, dataDir string) (map[string]*source, error) {
+// measure returns the sources on the monitor's disk, by keys that stay the same.
+func (m *Monitor) measure(ctx context.Context, engine *client.Client) (map[string]*source, error) {
+	dirs := m.cfg.Dirs()
+	hasLayers := m.has(dirs.Layers)
 	ofApps := client.Filters{}.Add("label", projectLabel, appLabel)
-	listed, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true, Size: true, Filters: ofApps})
+	listed, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true, Size: hasLayers, Filters: ofApps})
 	if err != nil {
 		return nil, fmt.Errorf("measure the containers: %w", err)
 	}
@@ -52,18 +54,20 @@ func measure(ctx context.Context, engine *client.Client, dataDir string) (map[st
 		if max(len(app.Project), len(app.App), len(app.Workspace)) > maxName {
 			continue // No runner has started it.
 		}
-		layers := addWriter(sources, "app/"+app.Project+"/"+app.App+"/"+app.Workspace, app, c)
-		layers.size += max(c.SizeRw, 0)
-		layers.isIncomplete = layers.isIncomplete || c.SizeRw < 0
-		for _, m := range c.Mounts {
-			if m.Type != mount.TypeVolume || m.Driver != "local" || !m.RW {
+		if hasLayers {
+			layers := addWriter(sources, "app/"+app.Project+"/"+app.App+"/"+app.Workspace, app, c)
+			layers.size += max(c.SizeRw, 0)
+			layers.isIncomplete = layers.isIncomplete || c.SizeRw < 0
+		}
+		for _, mounted := range c.Mounts {
+			if mounted.Type != mount.TypeVolume || mounted.Driver != "local" || !mounted.RW {
 				continue
 			}
 			// The list can lack the directory. A volume with copies has another file system mounted on it.
-			dir := filepath.Join(dataDir, "volumes", m.Name, "_data")
-			if isSameFileSystem(dir, dataDir) {
-				volume := addWriter(sources, "volume/"+m.Name, app, c)
-				volume.volume = m.Name
+			dir := filepath.Join(dirs.Data, "volumes", mounted.Name, "_data")
+			if m.has(dir) {
+				volume := addWriter(sources, "volume/"+mounted.Name, app, c)
+				volume.volume = mounted.Name
 				volume.dir = dir
 			}
 		}

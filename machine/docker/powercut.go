@@ -27,8 +27,6 @@ import (
 const (
 	configFile     = "/etc/docker/daemon.json"
 	defaultDataDir = "/var/lib/docker"
-	// containerdDir has the images of containerd's store, the default since Docker 29, wherever Docker's own data is.
-	containerdDir = "/var/lib/containerd"
 	// reconnectPause is the time between two attempts to follow the events of an engine.
 	reconnectPause = time.Second
 )
@@ -58,10 +56,11 @@ func (e Engine) syncAfterEvents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	dirs := DirsOf(answer.Info)
 	arrivals := client.Filters{}.Add("type", string(events.ImageEventType)).Add("event", "pull", "load", "import", "tag")
 	stream := engine.Events(ctx, client.EventsListOptions{Filters: arrivals})
 	for {
-		for _, disk := range diskspace.Of(answer.Info.DockerRootDir, containerdDir) {
+		for _, disk := range diskspace.Of(dirs.Data, dirs.Layers) {
 			if err := syncFileSystem(ctx, disk.Path); err != nil {
 				return err
 			}
