@@ -126,8 +126,8 @@ test-kubernetes: prepare-kubernetes ## as root: start a real Kubernetes cluster 
 endif
 
 .PHONY: test-current
-test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 (RUN=Redis: only some)
-	@exec bin/tools/testall -fresh -suites=current-17,current-18 -run="$${RUN:-}"
+test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 and a newer Docker (RUN=Redis, SUITES=current-docker: only some)
+	@exec bin/tools/testall -fresh -suites="$${SUITES:-current-17,current-18,current-docker}" -run="$${RUN:-}"
 
 .PHONY: test-machines
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
@@ -288,12 +288,14 @@ faults: prepare-faults ## as root, for two and a half hours: inject faults, run 
 setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
 
 # These install and build what the tests with a build tag need. The tests themselves have no network.
-.PHONY: prepare-compose prepare-current prepare-faults prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
+.PHONY: prepare-compose prepare-current prepare-docker prepare-faults prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
 prepare-compose: setup-compose
 	@test/compose/setup
 prepare-current: setup-current
 	@test/current/setup
 	@go mod download
+prepare-docker: setup-test
+	@test/current/setup-docker
 prepare-faults: setup-test setup-internet setup-faults build
 	@scripts/build-released 0.2 >/dev/null
 	@scripts/build-released 0.3 >/dev/null
@@ -301,6 +303,7 @@ prepare-faults: setup-test setup-internet setup-faults build
 prepare-hosts: setup-hosts
 	@test/hosts/setup
 	@test/compose/setup
+	@test/current/setup-docker
 prepare-kernel: setup-hosts setup-kernel
 	@test/kernel/setup
 prepare-kubernetes: setup-kubernetes build

@@ -4,12 +4,22 @@ set -euo pipefail
 
 answers() { [[ -S ${DOCKER_HOST#unix://} ]] && docker version >/dev/null 2>&1; }
 
+# is_new succeeds if the engine is what test/current/with-docker promises: Docker 28 or later with containerd's store.
+is_new() {
+	local version store
+	read -r version store < <(docker info --format='{{.ServerVersion}} {{.DriverStatus}}')
+	if ((${version%%.*} < 28)) || [[ $store != *io.containerd.snapshotter.v1* ]]; then
+		echo "the engine is Docker $version with $store, not Docker 28 or later with containerd's image store" >&2
+		return 1
+	fi
+}
+
 if [[ -n $1 ]] && ! answers; then
 	# An engine would use the containerd that it finds there.
 	[[ ! -d /run/containerd ]] || mount -t tmpfs tmpfs /run/containerd
 	setsid dockerd --data-root="$1/data" --exec-root="$1/run" --pidfile="$1/pid" --host="$DOCKER_HOST" \
 		--exec-opt=native.cgroupdriver=cgroupfs --cgroup-parent="/${WAYPOINT_TEST_DOCKERD##*/}" \
-		>"$1/log" 2>&1 </dev/null &
+		${WAYPOINT_TEST_NEW_DOCKER:+--feature=containerd-snapshotter=true} >"$1/log" 2>&1 </dev/null &
 	for ((i = 0; ; i++)); do
 		! answers || break
 		if ((i >= 600)) || ! kill -0 $!; then
@@ -23,6 +33,7 @@ if [[ -n $1 ]] && ! answers; then
 		busybox httpd -p 172.17.0.1:3142 -h "$WAYPOINT_TEST_CURRENT/packages" >>"$1/log" 2>&1 </dev/null
 	fi
 fi
+[[ -z ${WAYPOINT_TEST_NEW_DOCKER:-} ]] || is_new
 if docker image inspect busybox >/dev/null 2>&1; then
 	exit
 fi
