@@ -71,7 +71,8 @@ func TestAppsStartFromTheirRecipes(t *testing.T) {
 	const image = "127.0.0.1:0/notes"
 	moveTag := func(version string) {
 		write("Dockerfile", "FROM busybox\nENV VERSION="+version+"\n"+`CMD ["sh", "-c", "exec httpd -f -p $PORT"]`)
-		dockerd.Docker(t, "build", "--tag="+image, c.WorkDir)
+		// With containerd's image store, "build --tag" would remove the image that serves, which no registry has.
+		dockerd.Docker(t, "tag", dockerd.Docker(t, "build", "--quiet", c.WorkDir), image)
 	}
 	has := func(workspace, want string) {
 		t.Helper()
