@@ -105,6 +105,12 @@ func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deployme
 		artifact.Image = &deploymentpb.Image{Name: r.GetOrigin().GetName(), Pushed: true}
 		artifact.Origin = nil
 	}
+	isBuildOfTag := r.GetOrigin().GetName() != "" && image.GetName() == r.GetOrigin().GetId()
+	if isBuildOfTag && !isUpdate {
+		if err := recoverBuild(ctx, p.operation, r); err != nil {
+			return nil, fmt.Errorf("get the build of %s that has served: %w", r.GetOrigin().GetName(), err)
+		}
+	}
 	if !artifact.GetImage().GetPushed() {
 		artifact.Host = p.Host
 	}

@@ -223,9 +223,7 @@ func pullBuild(ctx context.Context, o *operation, r recipe.Opened, digest string
 		return err
 	}
 	defer e.Close()
-	served := tags.Served{Origin: r.GetOrigin(), Image: r.GetImage()}
-	tag := tags.Tag{Name: r.GetOrigin().GetName(), Login: r.Login(), Served: served, Images: e.Images, Output: o.Output()}
-	choice, err := tag.Pull(ctx, digest)
+	choice, err := recipeTag(o, e, r).Pull(ctx, digest)
 	if err != nil {
 		return err
 	}
@@ -236,4 +234,19 @@ func pullBuild(ctx context.Context, o *operation, r recipe.Opened, digest string
 	}
 	o.attempt.choices.Store(r.GetId(), choice)
 	return nil
+}
+
+// recoverBuild gets the build of a recipe's tag back into the engine, if that has lost it.
+func recoverBuild(ctx context.Context, o *operation, r recipe.Opened) error {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	return recipeTag(o, e, r).Recover(recipeContext(ctx, o, r))
+}
+
+func recipeTag(o *operation, e *engine.Engine, r recipe.Opened) tags.Tag {
+	served := tags.Served{Origin: r.GetOrigin(), Image: r.GetImage()}
+	return tags.Tag{Name: r.GetOrigin().GetName(), Login: r.Login(), Served: served, Images: e.Images, Output: o.Output()}
 }

@@ -134,6 +134,20 @@ func (t Tag) Pull(ctx context.Context, digest string) (Choice, error) {
 	return choice, nil
 }
 
+// Recover pulls the served build by its digest if the engine has lost it. With containerd's image store, a build that
+// takes an image's only tag removes that image, even while containers run it.
+func (t Tag) Recover(ctx context.Context) error {
+	origin := t.Served.Origin
+	if origin.GetPulledAt() == nil || plugin.PullPolicy(origin.GetPullPolicy()) == plugin.PullNever {
+		return nil
+	}
+	_, err := t.Images.Inspect(ctx, origin.GetId())
+	if errs.Is(err, errs.NotFound) {
+		_, err = t.Images.Find(ctx, engine.WithDigest(t.Name, origin.GetDigest()), t.artifact(), t.Output)
+	}
+	return err
+}
+
 // keep returns the served build. The very image that serves is the last resort, because in a swarm it has the
 // entrypoint and the project's files of its own deployment.
 func (t Tag) keep(ctx context.Context, policy plugin.PullPolicy) (Choice, error) {
