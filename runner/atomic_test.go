@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,9 +36,11 @@ type journal struct {
 	onStart map[string]func(context.Context) error // by version; each is called once
 	// onCommit takes the place of the call that commits, unless it is nil.
 	onCommit func(send func() error) error
+	// hasUpload makes the next call that begins an update meet an upload.
+	hasUpload atomic.Bool
 }
 
-// journalConn lets a journal interfere with commits.
+// journalConn lets a journal interfere with the steps of updates.
 type journalConn struct {
 	*cluster
 	journal *journal
@@ -47,7 +50,11 @@ func (c journalConn) Conn() grpc.ClientConnInterface { return c }
 
 func (c journalConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	send := func() error { return c.cluster.Invoke(ctx, method, args, reply, opts...) }
-	if req, _ := args.(*updatepb.AdvanceRequest); req.GetStep() == updatepb.Step_STEP_COMMIT && c.journal.onCommit != nil {
+	req, _ := args.(*updatepb.AdvanceRequest)
+	if req.GetStep() == updatepb.Step_STEP_BEGIN && c.journal.hasUpload.Swap(false) {
+		return errs.New(errs.Exhausted, "a job uploads files")
+	}
+	if req.GetStep() == updatepb.Step_STEP_COMMIT && c.journal.onCommit != nil {
 		return c.journal.onCommit(send)
 	}
 	return send()
@@ -166,6 +173,13 @@ func TestAnAtomicUpRemovesNothingBeforeItsCommit(t *testing.T) {
 	j.wantDeployments(3)
 	j.changed = ""
 	j.update(jobpb.State_STATE_SUCCEEDED, "")
+}
+
+func TestAnAtomicUpWaitsForAnUpload(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t, 15*time.Second)
+	j.hasUpload.Store(true)
+	j.update(jobpb.State_STATE_SUCCEEDED, eventsOfChange)
 }
 
 func TestAnAtomicUpIsRevertedWhateverEndsIt(t *testing.T) {
