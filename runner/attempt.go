@@ -54,11 +54,12 @@ type attempt struct {
 	choices sync.Map
 
 	mu          sync.Mutex
-	confirmed   chan struct{}    // is closed by the first renewal
-	update      *atomicUpdate    // nil unless the attempt holds its workspace; its stages read it without mu
-	isConfirmed bool             // confirmed is closed
-	expires     time.Time        // the end of the lease minus the margin, by this machine's clock
-	finish      *runnerpb.Finish // is set when the attempt has ended
+	confirmed   chan struct{}                 // is closed by the first renewal
+	update      *atomicUpdate                 // nil unless the attempt holds its workspace; its stages read it without mu
+	isConfirmed bool                          // confirmed is closed
+	expires     time.Time                     // the end of the lease minus the margin, by this machine's clock
+	lastChecks  []func(context.Context) error // see checkAtEnd
+	finish      *runnerpb.Finish              // is set when the attempt has ended
 }
 
 func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
@@ -123,6 +124,26 @@ func (a *attempt) setUpdate(u *atomicUpdate) {
 	a.update = u
 }
 
+// checkAtEnd adds a check that fails the job even if all of its stages succeed.
+func (a *attempt) checkAtEnd(check func(context.Context) error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.lastChecks = append(a.lastChecks, check)
+}
+
+// work runs the stages, and then the last checks.
+func (a *attempt) work(ctx context.Context) error {
+	if err := newOperation(a).run(ctx); err != nil {
+		return err
+	}
+	for _, check := range a.lastChecks {
+		if err := check(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // run runs the attempt. It waits for the first renewal, because a delayed assignment may
 // have gone to another runner in the meantime.
 func (a *attempt) run(ctx context.Context) {
@@ -134,7 +155,7 @@ func (a *attempt) run(ctx context.Context) {
 	select {
 	case <-a.confirmed:
 		jobCtx := client.WithRetryLimit(client.WithToken(ctx, a.assign.GetToken()), jobRetryLimit)
-		err = task.Protect(func() error { return newOperation(a).run(jobCtx) })
+		err = task.Protect(func() error { return a.work(jobCtx) })
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

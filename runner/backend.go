@@ -1,7 +1,10 @@
 package runner
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,30 +16,70 @@ import (
 // proxyWait is how long a release waits for the apps that restart with it.
 const proxyWait = 30 * time.Second
 
-// awaitProxies is called after the release of d. It waits until the apps that have d's app in restart_with have been
-// restarted, so that the job does not end while they lead nowhere. The cluster restarts them also if nobody waits,
-// as after a job for one app, which cannot see the others.
-func (d deployment) awaitProxies(ctx context.Context) {
+// proxy is a serving deployment that has an app in restart_with.
+type proxy struct {
+	row       *deploymentpb.Deployment
+	instances []*deploymentpb.Instance // those that are connected
+}
+
+func isReady(i *deploymentpb.Instance) bool { return i.GetPhase() == deploymentpb.Phase_PHASE_READY }
+
+// proxies returns the proxies that the cluster restarts after a release of d, by the names of their apps.
+func (d deployment) proxies(ctx context.Context) (map[string]proxy, error) {
 	if d.suspender() == nil || !d.row.GetEntrypoint() || d.row.IsTask() {
-		return // The old version keeps running, or the new version has no instance to move to.
+		return nil, nil // The old version keeps running, or the new version has no instance to move to.
 	}
-	list, err := d.deployments.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: d.AppRef("")})
+	request := &deploymentpb.ListDeploymentsRequest{App: d.AppRef(""), ProxiesOf: d.row.GetId()}
+	list, err := d.deployments.ListDeployments(ctx, request)
 	if err != nil {
-		return
+		return nil, fmt.Errorf("list the apps that restart with %s: %w", d.row.GetApp().GetApp(), err)
 	}
+	isAway := func(i *deploymentpb.Instance) bool {
+		return i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	}
+	found := map[string]proxy{}
 	for _, row := range list.GetDeployments() {
 		runs := slices.Contains(list.GetServing(), row.GetId()) && row.GetInstances() > 0
 		if !runs || d.asBackendOf(row) == nil {
 			continue
 		}
-		proxy := d.deployment(row)
-		name := row.GetApp().GetApp()
-		d.Printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
-		watchers := []job.Watcher{proxy.watch, job.Every(failurePoll)}
-		isDone := func() bool { return proxy.hasFollowed(ctx, d) || d.isOverNow(ctx) }
-		if !job.WaitUntil(ctx, proxyWait, isDone, watchers...) {
-			d.Printf("%s is not ready again yet: see \"waypoint status\"\n", name)
+		request := &deploymentpb.ListInstancesRequest{DeploymentId: row.GetId(), ProxiesOf: d.row.GetId()}
+		answer, err := d.deployments.ListInstances(ctx, request)
+		if err != nil {
+			return nil, fmt.Errorf("list the instances of %s: %w", row.GetApp().GetApp(), err)
 		}
+		found[row.GetApp().GetApp()] = proxy{row, slices.DeleteFunc(answer.GetInstances(), isAway)}
+	}
+	return found, nil
+}
+
+// awaitProxies is called after the release of d, with the proxies as they were before. It waits until they have been
+// restarted, so that the job does not end while they lead nowhere. The cluster restarts them also if nobody waits.
+func (d deployment) awaitProxies(ctx context.Context, before map[string]proxy) {
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if len(before[name].instances) == 0 {
+			continue // It is stopped, and looks the app up when it starts.
+		}
+		d.Printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
+		await := func(ctx context.Context, limit time.Duration) bool {
+			isBack := func() bool { return d.isFollowedBy(ctx, name) || d.isOverNow(ctx) }
+			return job.WaitUntil(ctx, limit, isBack, job.Backoff(readyPoll, failurePoll))
+		}
+		if await(ctx, cmp.Or(d.config.undoWait, proxyWait)) {
+			continue
+		}
+		d.Printf("%s is not ready again yet\n", name)
+		if !slices.ContainsFunc(before[name].instances, isReady) {
+			continue // The release has not broken it.
+		}
+		// The job may still deploy a version of the proxy that fits.
+		d.attempt.checkAtEnd(func(ctx context.Context) error {
+			if await(ctx, cmp.Or(d.config.undoWait, d.deployment(before[name].row).startLimit())) {
+				return nil
+			}
+			unwell := errUnwell(before[name].row, "is not ready again after that")
+			return fmt.Errorf("v%d of %s is released, but %w", d.row.GetSequence(), d.row.GetApp().GetApp(), unwell)
+		})
 	}
 }
 
@@ -59,22 +102,18 @@ func (d deployment) asBackendOf(proxy *deploymentpb.Deployment) *deploymentpb.Ba
 	return nil
 }
 
-// hasFollowed reports whether all connected instances of d have started since a backend took over, and are ready.
-func (d deployment) hasFollowed(ctx context.Context, backend deployment) bool {
-	row, err := d.getDeployment(ctx, d.row.GetId())
-	if err != nil {
-		return false
+// isFollowedBy reports whether all connected instances of a proxy have started since d took over, and are ready.
+func (d deployment) isFollowedBy(ctx context.Context, name string) bool {
+	proxies, err := d.proxies(ctx)
+	p, isProxy := proxies[name]
+	if !isProxy {
+		return err == nil
 	}
-	instances, err := d.instances(ctx, false)
 	isBehind := func(i *deploymentpb.Instance) bool {
-		if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
-			return false
-		}
-		knowsBackend := backend.asBackendOf(row).GetDeploymentId() == backend.row.GetId()
-		hasRestarted := !i.GetChildSince().AsTime().Before(row.GetBackendMovedAt().AsTime())
-		return !knowsBackend || !hasRestarted || i.GetPhase() != deploymentpb.Phase_PHASE_READY
+		return !isReady(i) || i.GetChildSince().AsTime().Before(p.row.GetBackendMovedAt().AsTime())
 	}
-	return err == nil && !slices.ContainsFunc(instances, isBehind)
+	knowsBackend := d.asBackendOf(p.row).GetDeploymentId() == d.row.GetId()
+	return knowsBackend && len(p.instances) > 0 && !slices.ContainsFunc(p.instances, isBehind)
 }
 
 // keepsAddresses reports whether another app would suffer if the app got new instances needlessly. That app either

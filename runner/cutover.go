@@ -32,6 +32,10 @@ func (d deployment) release(
 	if err := d.prepare(ctx, h); err != nil {
 		return err
 	}
+	proxies, err := d.proxies(ctx)
+	if err != nil {
+		d.Printf("Warning: %v\n", err)
+	}
 	if err := d.switchTraffic(ctx, name, releaser, req); err != nil {
 		return err
 	}
@@ -39,7 +43,7 @@ func (d deployment) release(
 	if len(d.row.GetPorts()) > 0 && d.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		d.warnOfPorts(ctx, d.row.GetApp()) // An "up" warns at its end, for all of its apps.
 	}
-	d.awaitProxies(ctx)
+	d.awaitProxies(ctx, proxies)
 	return nil
 }
 

@@ -5,7 +5,7 @@ import "time"
 // SetReleaseWait changes how long a release waits for instances that are not ready.
 func (c *Config) SetReleaseWait(d time.Duration) { c.releaseWait = d }
 
-// SetUndoWait changes how long a failed job waits for the instances that it has started again.
+// SetUndoWait changes how long a job waits for the instances that are to start again.
 func (c *Config) SetUndoWait(d time.Duration) { c.undoWait = d }
 
 // SetAge changes how long ago the file was evaluated.

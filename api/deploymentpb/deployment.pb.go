@@ -3985,11 +3985,14 @@ func (x *GetDeploymentResponse) GetBuild() *Build {
 }
 
 type ListDeploymentsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Destroyed     bool                   `protobuf:"varint,2,opt,name=destroyed,proto3" json:"destroyed,omitempty"`                 // destroyed ones too
-	PageSize      uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`   // the most rows; 0: as many as fit into an answer
-	PageToken     string                 `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // next_page_token of the answer before
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	App       *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Destroyed bool                   `protobuf:"varint,2,opt,name=destroyed,proto3" json:"destroyed,omitempty"`                 // destroyed ones too
+	PageSize  uint32                 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`   // the most rows; 0: as many as fit into an answer
+	PageToken string                 `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // next_page_token of the answer before
+	// proxies_of is the ID of a deployment. It selects the deployments that restart when that one's app moves, also for a
+	// job that otherwise sees only that app. Servers before release 0.5 ignore it.
+	ProxiesOf     string `protobuf:"bytes,5,opt,name=proxies_of,json=proxiesOf,proto3" json:"proxies_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4048,6 +4051,13 @@ func (x *ListDeploymentsRequest) GetPageSize() uint32 {
 func (x *ListDeploymentsRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListDeploymentsRequest) GetProxiesOf() string {
+	if x != nil {
+		return x.ProxiesOf
 	}
 	return ""
 }
@@ -4464,6 +4474,7 @@ type ListInstancesRequest struct {
 	Ended         bool                   `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`                         // exited ones too
 	PageSize      uint32                 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`   // the most rows; 0: as many as fit into an answer
 	PageToken     string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"` // next_page_token of the answer before
+	ProxiesOf     string                 `protobuf:"bytes,6,opt,name=proxies_of,json=proxiesOf,proto3" json:"proxies_of,omitempty"` // lets deployment_id be one of those that this field selects in ListDeploymentsRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4529,6 +4540,13 @@ func (x *ListInstancesRequest) GetPageSize() uint32 {
 func (x *ListInstancesRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListInstancesRequest) GetProxiesOf() string {
+	if x != nil {
+		return x.ProxiesOf
 	}
 	return ""
 }
@@ -6148,13 +6166,15 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
 	"deployment\x129\n" +
 	"\bartifact\x18\x02 \x01(\v2\x1d.waypoint.deployment.ArtifactR\bartifact\x120\n" +
-	"\x05build\x18\x04 \x01(\v2\x1a.waypoint.deployment.BuildR\x05buildJ\x04\b\x03\x10\x04\"\x9e\x01\n" +
+	"\x05build\x18\x04 \x01(\v2\x1a.waypoint.deployment.BuildR\x05buildJ\x04\b\x03\x10\x04\"\xbd\x01\n" +
 	"\x16ListDeploymentsRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1c\n" +
 	"\tdestroyed\x18\x02 \x01(\bR\tdestroyed\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"\x9e\x01\n" +
+	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12\x1d\n" +
+	"\n" +
+	"proxies_of\x18\x05 \x01(\tR\tproxiesOf\"\x9e\x01\n" +
 	"\x17ListDeploymentsResponse\x12A\n" +
 	"\vdeployments\x18\x01 \x03(\v2\x1f.waypoint.deployment.DeploymentR\vdeployments\x12\x18\n" +
 	"\aserving\x18\x02 \x03(\tR\aserving\x12&\n" +
@@ -6181,14 +6201,16 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"x\n" +
 	"\x14ListReleasesResponse\x128\n" +
 	"\breleases\x18\x01 \x03(\v2\x1c.waypoint.deployment.ReleaseR\breleases\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb9\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xd8\x01\n" +
 	"\x14ListInstancesRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"|\n" +
+	"page_token\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12\x1d\n" +
+	"\n" +
+	"proxies_of\x18\x06 \x01(\tR\tproxiesOf\"|\n" +
 	"\x15ListInstancesResponse\x12;\n" +
 	"\tinstances\x18\x01 \x03(\v2\x1d.waypoint.deployment.InstanceR\tinstances\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbc\x01\n" +

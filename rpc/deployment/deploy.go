@@ -2,7 +2,9 @@ package deployment
 
 import (
 	"context"
+	"slices"
 
+	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -216,6 +218,10 @@ func (s *Service) ListDeployments(
 		return nil, err
 	}
 	rows := tx.AppDeployments(ref, req.GetDestroyed(), call.PageLimit(req))
+	if req.GetProxiesOf() != "" {
+		rows = proxiesOf(tx, req.GetProxiesOf())
+		tx = tx.For(access.Everything())
+	}
 	show := func(d *deploymentpb.Deployment) *deploymentpb.Deployment { return s.withURL(tx, d) }
 	answer := &deploymentpb.ListDeploymentsResponse{}
 	answer.Deployments, answer.NextPageToken, err = call.Page(req, rows, show)
@@ -225,6 +231,19 @@ func (s *Service) ListDeployments(
 		}
 	}
 	return answer, err
+}
+
+// proxiesOf returns the deployments that restart when the app of a deployment moves. The caller needs to see only that
+// deployment.
+func proxiesOf(tx *state.Tx, id string) []*deploymentpb.Deployment {
+	backend := tx.Deployment(id).GetApp()
+	if backend == nil {
+		return nil
+	}
+	isBackend := func(b *deploymentpb.Backend) bool { return b.GetApp() == backend.GetApp() }
+	isOther := func(d *deploymentpb.Deployment) bool { return !slices.ContainsFunc(d.GetBackends(), isBackend) }
+	workspace := &apppb.Ref{Project: backend.GetProject(), Workspace: backend.GetWorkspace()}
+	return slices.DeleteFunc(tx.For(access.Everything()).AppDeployments(workspace, false, 0), isOther)
 }
 
 // ListInstances returns instances, by app and newest deployment first.
@@ -238,6 +257,10 @@ func (s *Service) ListInstances(
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
+	}
+	isWanted := func(d *deploymentpb.Deployment) bool { return d.GetId() == req.GetDeploymentId() }
+	if slices.ContainsFunc(proxiesOf(tx, req.GetProxiesOf()), isWanted) {
+		tx = tx.For(access.Everything())
 	}
 	if id := req.GetDeploymentId(); id != "" && tx.Deployment(id) == nil {
 		return nil, noDeployment(id)

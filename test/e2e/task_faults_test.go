@@ -52,8 +52,7 @@ func TestComposeWithServicesThatEnd(t *testing.T) {
 
 	write(".env", "NOTE=second")
 	mustRun(t, c, ctx, "up", "-app=api")
-	// A job for one app cannot see the proxy, and so does not wait for its restart.
-	must.NoError(t, harness.Until(ctx, 10*time.Second, func() error { return pageHas(ctx, c.Nodes[0], "second") }))
+	must.NoError(t, pageHas(ctx, c.Nodes[0], "second"))
 	// The engine would start this container after a reboot if it had kept the policy on-failure.
 	old := dockerd.Docker(t, "ps", "--all", "--quiet", "--filter=label=waypoint.app=api", "--filter=label=waypoint.version=1")
 	policy := func() string { return dockerd.Docker(t, "inspect", "--format={{.HostConfig.RestartPolicy.Name}}", old) }
