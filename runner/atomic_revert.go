@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,6 +27,9 @@ const (
 	restartJobs = 10
 )
 
+// errNotAsBefore marks the failures of a revert that has ended its hold all the same.
+var errNotAsBefore = errors.New("the update is reverted and the data is as before, but")
+
 // revertAfter reverts the job's own update, and adds the outcome to the failure that is the reason.
 func revertAfter(ctx context.Context, o *operation, failure error) error {
 	if errors.Is(failure, errUndecided) || ctx.Err() != nil {
@@ -37,6 +41,9 @@ func revertAfter(ctx context.Context, o *operation, failure error) error {
 	}
 	if err == nil {
 		err = revert(ctx, o, left)
+	}
+	if errors.Is(err, errNotAsBefore) {
+		return fmt.Errorf("%w; %v", failure, err)
 	}
 	if err != nil {
 		return fmt.Errorf(`%w; the workspace stays held until another job has reverted the update `+
@@ -86,14 +93,53 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 	if err := resumeApps(ctx, o); err != nil && left.GetUpdate().GetReverts() < restartJobs {
 		return err
 	}
-	return o.Stage("end hold", "", func() (string, error) {
-		// From here on a failure is only printed, because a longer hold would not mend it.
-		if err := errors.Join(destroyNewVersions(ctx, o), awaitApps(ctx, o)); err != nil {
+	var unwell error
+	err := o.Stage("end hold", "", func() (message string, err error) {
+		// From here on a failure does not keep the hold, because a longer hold would not mend it.
+		if err := destroyNewVersions(ctx, o); err != nil {
 			o.Printf("Warning: %v\n", err)
 		}
-		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_END)
-		return "the earlier versions serve again", err
+		message, unwell = awaitEarlierVersions(ctx, o)
+		_, err = advanceUpdate(ctx, o, updatepb.Step_STEP_END)
+		return message, err
 	})
+	if err == nil && unwell != nil {
+		return fmt.Errorf("%w %w", errNotAsBefore, unwell)
+	}
+	return err
+}
+
+// awaitEarlierVersions waits for the apps of a reverted update for at most healthyDeadline, and says which of them
+// serve. It fails for an app that is not ready, unless that app was not ready before the update either.
+func awaitEarlierVersions(ctx context.Context, o *operation) (message string, _ error) {
+	const unknown = "the workspace is no longer held"
+	serving, err := servingDeployments(ctx, o)
+	if err != nil {
+		return unknown, fmt.Errorf("the state of the apps is unknown: %w", err)
+	}
+	u := o.attempt.update
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(o.config.undoWait, healthyDeadline))
+	defer cancel()
+	_ = awaitRunning(limited, o, serving) // The next step finds all apps that are late.
+	unready, err := findUnready(ctx, o)
+	if err != nil {
+		return unknown, fmt.Errorf("the state of the apps is unknown: %w", err)
+	}
+	var names []string
+	var failure error
+	for _, d := range serving {
+		if !unready[d.GetId()] || !u.shouldRun(d) {
+			continue
+		}
+		names = append(names, d.GetApp().GetApp())
+		if !u.wasUnready[d.GetId()] {
+			failure = cmp.Or(failure, errUnwell(d, "is not ready"))
+		}
+	}
+	if len(names) > 0 {
+		return "the earlier versions are back, but these apps are not ready: " + strings.Join(names, ", "), failure
+	}
+	return "the earlier versions serve again", nil
 }
 
 // revertData stops the apps, and records that their data has returned once no takeover can undo that.

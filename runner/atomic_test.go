@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
@@ -26,7 +27,8 @@ import (
 // journal is a platform that notes when versions start and stop, as "+web1" and "-web1".
 type journal struct {
 	*fixture
-	conn *cluster
+	conn  *cluster
+	users jobpb.JobServiceClient
 
 	mu      sync.Mutex
 	runs    map[string]bool
@@ -38,9 +40,11 @@ type journal struct {
 	onCommit func(send func() error) error
 	// hasUpload makes the next call that begins an update meet an upload.
 	hasUpload atomic.Bool
+	crashing  map[string]bool // the versions whose instances do not become ready
+	cut       *cut            // nil unless a step is to fail
 }
 
-// journalConn lets a journal interfere with the steps of updates.
+// journalConn lets a journal interfere with calls.
 type journalConn struct {
 	*cluster
 	journal *journal
@@ -57,7 +61,7 @@ func (c journalConn) Invoke(ctx context.Context, method string, args, reply any,
 	if req.GetStep() == updatepb.Step_STEP_COMMIT && c.journal.onCommit != nil {
 		return c.journal.onCommit(send)
 	}
-	return send()
+	return c.journal.step(method, send)
 }
 
 // newJournal deploys a project with the setting atomic, in which "web" and "worker" depend on "db".
@@ -68,6 +72,7 @@ func newJournal(t *testing.T, lease time.Duration) *journal {
 	j.project(deployApp)
 	j.describe("worker", "web")
 	j.conn = j.connect(j.runnerToken("here"))
+	j.users = j.client(0)
 	j.start(func(c *runner.Config) {
 		c.Plugins.Platforms["test"] = j
 		c.Client = journalConn{j.conn, j}
@@ -75,6 +80,17 @@ func newJournal(t *testing.T, lease time.Duration) *journal {
 	})
 	j.update(jobpb.State_STATE_SUCCEEDED, "+db1 +worker1 +web1")
 	return j
+}
+
+// step takes a step of a job: a call of the cluster or of the platform.
+func (j *journal) step(name string, effect func() error) error {
+	j.mu.Lock()
+	c := j.cut
+	j.mu.Unlock()
+	if c == nil || j.job(c.job).GetEndedAt() != nil {
+		return effect()
+	}
+	return c.step(name, effect)
 }
 
 func (j *journal) describe(apps ...string) {
@@ -105,10 +121,19 @@ func (j *journal) update(end jobpb.State, want string) *jobpb.Job {
 	return job
 }
 
-func (j *journal) set(ctx context.Context, app string, sequence uint64, runs bool) error {
+// versionName returns a name such as "web1", or "staging/web1" outside of the default workspace.
+func versionName(app *apppb.Ref, sequence uint64) string {
+	return strings.TrimPrefix(fmt.Sprint(app.GetWorkspace(), "/", app.GetApp(), sequence), "default/")
+}
+
+func (j *journal) set(ctx context.Context, app plugin.App, sequence uint64, runs bool) error {
+	version := versionName(&apppb.Ref{App: app.Name, Workspace: app.Workspace}, sequence)
+	return j.step(fmt.Sprint(version, " runs: ", runs), func() error { return j.note(ctx, version, runs) })
+}
+
+func (j *journal) note(ctx context.Context, version string, runs bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	version := fmt.Sprint(app, sequence)
 	if j.runs[version] != runs {
 		j.runs[version] = runs
 		j.events = append(j.events, map[bool]string{true: "+", false: "-"}[runs]+version)
@@ -125,20 +150,30 @@ func (j *journal) Plan(context.Context, *plugin.DeployRequest) (*plugin.Plan, er
 }
 func (j *journal) Lost() ([]string, error) { return nil, nil }
 
+func (j *journal) Status(_ context.Context, d *plugin.Deployment) ([]plugin.InstanceStatus, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	version := versionName(&apppb.Ref{App: d.App.Name, Workspace: d.App.Workspace}, d.Sequence)
+	if !j.runs[version] || j.crashing[version] {
+		return nil, nil
+	}
+	return []plugin.InstanceStatus{{Name: "1", State: plugin.InstanceReady}}, nil
+}
+
 func (j *journal) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
-	return &plugin.Deployed{Replaced: true}, j.set(ctx, req.App.Name, req.Sequence, true)
+	return &plugin.Deployed{Replaced: true}, j.set(ctx, req.App, req.Sequence, true)
 }
 
 func (j *journal) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
-	return j.set(ctx, req.App.Name, req.Sequence, true)
+	return j.set(ctx, req.App, req.Sequence, true)
 }
 
 func (j *journal) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
-	return j.set(ctx, req.App.Name, req.Sequence, false)
+	return j.set(ctx, req.App, req.Sequence, false)
 }
 
 func (j *journal) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
-	return j.set(ctx, req.App.Name, req.Sequence, false)
+	return j.set(ctx, req.App, req.Sequence, false)
 }
 
 func (j *journal) Unchanged(_ context.Context, _ *plugin.Deployment, req *plugin.DeployRequest) (bool, error) {
@@ -215,6 +250,28 @@ func TestAnAtomicUpIsRevertedWhateverEndsIt(t *testing.T) {
 		}
 		j.update(jobpb.State_STATE_FAILED, eventsOfRevert)
 	})
+}
+
+func TestARevertSaysWhichAppsAreNotReady(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t, 15*time.Second)
+	j.onStart["web2"] = func(ctx context.Context) error {
+		j.crashing = map[string]bool{"worker1": true}
+		return failToStart(ctx)
+	}
+	const notReady = "the earlier versions are back, but these apps are not ready: worker"
+	wantEnd := func(job *jobpb.Job, want string) {
+		t.Helper()
+		last := job.GetStages()[len(job.GetStages())-1]
+		if last.GetMessage() != notReady || !strings.HasSuffix(job.GetError(), want) {
+			t.Errorf("the last stage says %q, and the error is %q", last.GetMessage(), job.GetError())
+		}
+	}
+	wantEnd(j.update(jobpb.State_STATE_FAILED, eventsOfRevert),
+		`the data is as before, but v1 of worker is not ready: see "waypoint logs -app=worker"`)
+
+	j.onStart["web3"] = failToStart // The worker is broken before this update.
+	wantEnd(j.update(jobpb.State_STATE_FAILED, strings.ReplaceAll(eventsOfRevert, "2", "3")), "all apps and data are as before")
 }
 
 func TestAnUnclearAnswerToACommitIsResolved(t *testing.T) {

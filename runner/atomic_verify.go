@@ -110,18 +110,6 @@ func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deploy
 	return nil
 }
 
-// awaitApps is awaitRunning for the whole workspace, for at most healthyDeadline.
-func awaitApps(ctx context.Context, o *operation) error {
-	late := errs.New(errs.Deadline, `some apps are not ready yet: see "waypoint status"`)
-	ctx, cancel := context.WithTimeoutCause(ctx, healthyDeadline, late)
-	defer cancel()
-	serving, err := servingDeployments(ctx, o)
-	if err != nil {
-		return err
-	}
-	return awaitRunning(ctx, o, serving)
-}
-
 // verifyApps waits until all apps have been ready for minHealthyTime. It fails as soon as an instance crashes.
 func verifyApps(ctx context.Context, o *operation) (string, error) {
 	serving, err := servingDeployments(ctx, o)

@@ -43,6 +43,8 @@ import (
 	sessionrunner "waypoint/rpc/session/runner"
 	rpcupdate "waypoint/rpc/update"
 	rpcupload "waypoint/rpc/upload"
+	rpcvolume "waypoint/rpc/volume"
+	rpcworkspace "waypoint/rpc/workspace"
 	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/execbuild"
@@ -137,6 +139,8 @@ func (b *fixture) addNode() {
 		rpccheckpoint.New(rpccheckpoint.Config{State: replicated, Now: time.Now}),
 		rpccopies.New(rpccopies.Config{State: replicated}),
 		rpcdatabase.New(rpcdatabase.Config{State: replicated, Now: time.Now}),
+		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: b.Keyring}),
+		rpcvolume.New(rpcvolume.Config{State: replicated, Keyring: b.Keyring, Now: time.Now}),
 		b.tasks,
 		b.hostnames,
 		rpchostname.NewSites(rpchostname.Config{State: replicated, Sealer: b.Keyring}),
