@@ -159,7 +159,7 @@ func (s *deployStage) plan(
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
 		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), checkPublishes(req, plan),
-			backupStage{s.appPipeline}.check(ctx, plan))
+			backupBlocks(s.appPipeline).Check(ctx, s.known, plan))
 	}
 	return platform, req, plan, err
 }

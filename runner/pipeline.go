@@ -147,7 +147,8 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if err := chooseImages(ctx, p, apps); err != nil {
 		return err
 	}
-	if err := p.chooseBackupKeys(ctx, apps); err != nil {
+	p.buckets, err = data.ChooseBuckets(ctx, p.Job, p.project, apps)
+	if err != nil {
 		return err
 	}
 	if err := data.LeaveOut(ctx, p.data(), p.project.Volumes); err != nil {
@@ -319,7 +320,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		if _, err := (&deployStage{appPipeline: p}).run(ctx, nil); err != nil {
 			return err
 		}
-		return backupStage{p}.run(ctx)
+		return backupBlocks(p).Configure(ctx)
 	case jobpb.Operation_OPERATION_RELEASE:
 		return releaseStage{p}.run(ctx, nil)
 	case jobpb.Operation_OPERATION_UP:
@@ -329,7 +330,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		if err := (previewStage{p.operation, p.project}).prepare(ctx, p.app.Name); err != nil {
 			return err
 		}
-		return afterCommit(ctx, p.operation, backupStage{p}.run)
+		return afterCommit(ctx, p.operation, backupBlocks(p).Configure)
 	}
 	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it",
 		p.Spec.GetOperation())
@@ -406,6 +407,10 @@ func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when p
 
 func (p appPipeline) ref() *apppb.Ref {
 	return &apppb.Ref{Project: p.project.Name, App: p.app.Name, Workspace: p.project.Workspace}
+}
+
+func backupBlocks(p appPipeline) data.BackupBlocks {
+	return data.BackupBlocks{Job: p.Job, App: p.app, Ref: p.ref(), Buckets: p.buckets}
 }
 
 // pluginApp describes the app to plugins.

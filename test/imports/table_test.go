@@ -129,7 +129,7 @@ func bans() []ban {
 		{"runner/job", "runner -runner/job -runner/plugin", "what all stages share does not know what they do"},
 		{
 			"runner/data",
-			"api/deploymentpb api/updatepb runner -runner/data -runner/databases -runner/engine -runner/job -runner/plugin " +
+			"api/deploymentpb api/updatepb runner -runner/bucket -runner/data -runner/databases -runner/engine -runner/job -runner/plugin " +
 				"runner/plugin/docker -runner/projectfile -runner/recipe -runner/savedimage -runner/volumes",
 			"it knows no deployments: its caller stops and starts the apps, in a data.Frame",
 		},
