@@ -107,12 +107,10 @@ func (c *Cluster) stop(group *task.Group, reported error) error {
 		}
 		done <- errors.Join(err, c.Close())
 	}()
-	timeout := time.NewTimer(c.tuning.Leave)
-	defer timeout.Stop()
 	select {
 	case err := <-done:
 		return err
-	case <-timeout.C:
+	case <-time.After(c.tuning.Leave):
 		return fmt.Errorf("stop node: not done within %v", c.tuning.Leave)
 	}
 }

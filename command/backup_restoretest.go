@@ -15,7 +15,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 )
 
 // testRemovalLimit is how long "backup test" waits for the cluster to remove the fork of a test.
@@ -120,14 +120,11 @@ func awaitRemoval(ctx context.Context, cc cli.Conn, fork *cli.Selection) error {
 	ctx, cancel := context.WithTimeout(ctx, testRemovalLimit)
 	defer cancel()
 	request := &workspacepb.InspectRequest{Project: fork.Project, Workspace: fork.Workspace}
-	pause := backoff.New(100*time.Millisecond, time.Second)
-	for {
+	for range pace.Backoff(ctx, 100*time.Millisecond, time.Second) {
 		found, err := workspacepb.NewWorkspaceServiceClient(cc).Inspect(ctx, request)
 		if err != nil || found.GetContents().GetFork() == nil {
 			return err
 		}
-		if err := pause.Wait(ctx); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }

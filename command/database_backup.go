@@ -11,6 +11,7 @@ import (
 	"waypoint/database/primary"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/pace"
 )
 
 const (
@@ -111,11 +112,9 @@ func awaitDatabase(
 	what string,
 	done func(*databasepb.Status) bool,
 ) (*databasepb.Status, error) {
-	tick := time.NewTicker(databasePoll)
-	defer tick.Stop()
 	began := env.Now()
 	nextProgress := began.Add(databaseFirstProgress)
-	for {
+	for range pace.Attempts(ctx, databasePoll) {
 		list, err := listDatabases(ctx, cc, db.GetApp())
 		switch {
 		case err != nil:
@@ -130,10 +129,6 @@ func awaitDatabase(
 			progress := fmt.Sprintf("%s: %s so far (%s)", what, now.Sub(began).Round(time.Second), list[0].GetSummary())
 			fmt.Fprintln(env.Stderr, output.Escape(progress))
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil, errs.New(errs.Canceled, "%s: %w", what, context.Cause(ctx))
-		}
 	}
+	return nil, errs.New(errs.Canceled, "%s: %w", what, context.Cause(ctx))
 }

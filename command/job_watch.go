@@ -150,9 +150,7 @@ func (v *jobView) loop(
 ) (watcherDone bool, err error) {
 	var ticks <-chan time.Time
 	if live {
-		ticker := time.NewTicker(120 * time.Millisecond)
-		defer ticker.Stop()
-		ticks = ticker.C
+		ticks = time.Tick(120 * time.Millisecond)
 	}
 	gone := v.out.gone
 	interrupts := 0

@@ -258,12 +258,10 @@ func readToken(environ []string, read func(path string) (string, error), limit t
 		token, err := read(path)
 		done <- result{token, err}
 	}()
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
 	select {
 	case r := <-done:
 		return r.token, r.err
-	case <-timer.C:
+	case <-time.After(limit):
 		return "", fmt.Errorf("read token: %s cannot be read within %s", path, limit)
 	}
 }

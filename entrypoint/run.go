@@ -202,10 +202,8 @@ func within(limit time.Duration, fn func()) {
 		defer close(done)
 		fn()
 	}()
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
 	select {
 	case <-done:
-	case <-timer.C:
+	case <-time.After(limit):
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/hostnet"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 	"waypoint/machine/docker"
 )
 
@@ -40,7 +40,7 @@ type survey struct {
 func (s *Service) watchEngine(ctx context.Context) error {
 	overlays := &docker.Overlays{}
 	failures := nodeFailures{}
-	for {
+	for range pace.Attempts(ctx, surveyInterval) {
 		found, err := surveyEngine(ctx)
 		if err != nil {
 			s.cfg.Logger.Debug("failed to ask the Docker engine for its swarm", "error", err)
@@ -51,10 +51,8 @@ func (s *Service) watchEngine(ctx context.Context) error {
 			hiddenSubnets: hiddenSubnets(namespaces, hostnet.Routes()),
 			blockedNodes:  failures.findBlocked(ctx, found.ready),
 		})
-		if err := task.Sleep(ctx, surveyInterval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (s *Service) syncImages(ctx context.Context) error {

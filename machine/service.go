@@ -22,6 +22,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/confined"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/deadconn"
 	"waypoint/machine/firewall"
@@ -385,17 +386,15 @@ func (s *Service) noteProblem(err error) string {
 // watchRules has the own firewall rules checked whenever somebody changes the machine's rules.
 func (s *Service) watchRules(ctx context.Context) error {
 	changed := func() { s.rulesChanged.put(struct{}{}) }
-	for {
+	for range pace.Attempts(ctx, retryInterval) {
 		err := firewall.Watch(ctx, changed)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		s.cfg.Logger.Warn("changes to the firewall are noticed late", "error", err)
 		changed()
-		if err := task.Sleep(ctx, retryInterval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 // latest is a channel with one sender, whose receiver gets only the newest value.

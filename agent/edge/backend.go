@@ -30,12 +30,12 @@ const maxDials = 16
 
 // backend is a port of an instance as one edge knows it. Each port has its own connections and its own failures.
 type backend struct {
-	id       string                                // the key in Edge.backends
-	port     uint32                                // one of the app's extra ports, or 0
-	instance atomic.Pointer[deploymentpb.Instance] // the newest row of the instance
-	conns    pool
-	open     connSet
-	pace     pace
+	id           string                                // the key in Edge.backends
+	port         uint32                                // one of the app's extra ports, or 0
+	instance     atomic.Pointer[deploymentpb.Instance] // the newest row of the instance
+	conns        pool
+	open         connSet
+	responseTime responseTime
 
 	requests  atomic.Int64  // the number of requests in flight
 	streams   atomic.Int64  // how many of those may never end by themselves

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/nodepb"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 )
@@ -60,12 +61,8 @@ func (e *Edge) Shutdown(ctx context.Context) {
 func (e *Edge) awaitClients(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lingerTime)
 	defer cancel()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for e.clients.Len() > 0 {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+	for range pace.Attempts(ctx, 20*time.Millisecond) {
+		if e.clients.Len() == 0 {
 			return
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/connlimit"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 )
@@ -245,15 +246,8 @@ func (e *Edge) closeIdle() {
 
 // sweep forgets what is no longer used, until ctx ends.
 func (e *Edge) sweep(ctx context.Context) {
-	ticker := time.NewTicker(time.Minute)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			e.forget()
-		case <-ctx.Done():
-			return
-		}
+	for range pace.Ticks(ctx, time.Minute) {
+		e.forget()
 	}
 }
 

@@ -104,8 +104,8 @@ func (x *exchange) send(out *http.Request, kept *replay) (_ *http.Response, err 
 		}
 	}
 	begun := time.Now()
-	x.backend.pace.begin(begun)
-	defer func() { x.backend.pace.end(begun, time.Now()) }()
+	x.backend.responseTime.begin(begun)
+	defer func() { x.backend.responseTime.end(begun, time.Now()) }()
 	if isGRPC(out) {
 		return x.sendHTTP2(out, body, kept.reader)
 	}

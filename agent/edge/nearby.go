@@ -25,9 +25,9 @@ func isDirect(conn net.Conn) bool {
 	return isSocket
 }
 
-// pace says how quickly an instance answers. Times are in Unix nanoseconds. Concurrent updates may overwrite each
-// other, which an estimate can bear.
-type pace struct {
+// responseTime says how quickly an instance answers. Times are in Unix nanoseconds. Concurrent updates may overwrite
+// each other, which an estimate can bear.
+type responseTime struct {
 	waiting  atomic.Int64 // the number of requests that wait for the header of their answer
 	average  atomic.Int64 // the moving average of that wait, in nanoseconds
 	asked    atomic.Int64 // when the newest request was sent
@@ -35,30 +35,30 @@ type pace struct {
 }
 
 // begin records that a request is sent. The caller must call end with the same time.
-func (p *pace) begin(now time.Time) {
-	p.asked.Store(now.UnixNano())
-	if p.waiting.Add(1) == 1 {
-		p.progress.Store(now.UnixNano())
+func (r *responseTime) begin(now time.Time) {
+	r.asked.Store(now.UnixNano())
+	if r.waiting.Add(1) == 1 {
+		r.progress.Store(now.UnixNano())
 	}
 }
 
-func (p *pace) end(begun, now time.Time) {
+func (r *responseTime) end(begun, now time.Time) {
 	const weight = 8
-	p.waiting.Add(-1)
-	p.progress.Store(now.UnixNano())
+	r.waiting.Add(-1)
+	r.progress.Store(now.UnixNano())
 	took := int64(now.Sub(begun))
-	average := p.average.Load()
+	average := r.average.Load()
 	if average == 0 {
 		average = took
 	}
-	p.average.Store(average + (took-average)/weight)
+	r.average.Store(average + (took-average)/weight)
 }
 
 // delay estimates how long a request would wait. An instance that has stopped answering looks slower and slower.
-func (p *pace) delay(now time.Time) time.Duration {
-	delay := p.average.Load()
-	if p.waiting.Load() > 0 {
-		delay = max(delay, now.UnixNano()-p.progress.Load())
+func (r *responseTime) delay(now time.Time) time.Duration {
+	delay := r.average.Load()
+	if r.waiting.Load() > 0 {
+		delay = max(delay, now.UnixNano()-r.progress.Load())
 	}
 	return time.Duration(delay)
 }
@@ -87,9 +87,9 @@ func (b *backend) isBusierThan(far *backend, now time.Time) bool {
 	if b.requests.Load() > far.requests.Load()+crowdedBy {
 		return true
 	}
-	if b.pace.waiting.Load() == 0 {
+	if b.responseTime.waiting.Load() == 0 {
 		return false
 	}
-	needsSample := now.UnixNano()-far.pace.asked.Load() > int64(sampleEvery)
-	return needsSample || b.pace.delay(now) > slowerBy*far.pace.delay(now)
+	needsSample := now.UnixNano()-far.responseTime.asked.Load() > int64(sampleEvery)
+	return needsSample || b.responseTime.delay(now) > slowerBy*far.responseTime.delay(now)
 }

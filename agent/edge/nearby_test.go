@@ -53,10 +53,10 @@ func TestANearbyInstanceIsPassedOverWhenItIsClearlyBusier(t *testing.T) {
 	serving := func(took, since time.Duration, waiting int) *backend {
 		b := &backend{}
 		b.reachedAt.Store(1)
-		b.pace.begin(now.Add(-since - took))
-		b.pace.end(now.Add(-since-took), now.Add(-since))
+		b.responseTime.begin(now.Add(-since - took))
+		b.responseTime.end(now.Add(-since-took), now.Add(-since))
 		for range waiting {
-			b.pace.begin(now.Add(-since))
+			b.responseTime.begin(now.Add(-since))
 			b.requests.Add(1)
 		}
 		return b

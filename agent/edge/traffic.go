@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"waypoint/internal/pace"
 	"waypoint/rpc/session/usage"
 )
 
@@ -26,16 +27,10 @@ type Sampler struct {
 
 // Run samples until ctx ends.
 func (s *Sampler) Run(ctx context.Context) error {
-	ticker := time.NewTicker(trafficInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			s.sample()
-		case <-ctx.Done():
-			return nil
-		}
+	for range pace.Ticks(ctx, trafficInterval) {
+		s.sample()
 	}
+	return nil
 }
 
 func (s *Sampler) sample() {

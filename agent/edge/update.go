@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/fsm/state"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 	"waypoint/protocol"
 )
 
@@ -65,7 +65,7 @@ func (x *exchange) countAsStream() {
 // the streams.
 func (e *Edge) drainHeld(ctx context.Context, workspace *apppb.Ref) (uint32, error) {
 	began := time.Now()
-	for {
+	for range pace.Attempts(ctx, heldPoll) {
 		backends := e.heldBackends(workspace)
 		var requests, streams int64
 		for _, b := range backends {
@@ -83,10 +83,8 @@ func (e *Edge) drainHeld(ctx context.Context, workspace *apppb.Ref) (uint32, err
 			}
 			return uint32(left), nil
 		}
-		if err := task.Sleep(ctx, heldPoll); err != nil {
-			return 0, err
-		}
 	}
+	return 0, ctx.Err()
 }
 
 // heldBackends returns the backends of a workspace, or none if it is no longer held.

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/nodepb"
+	"waypoint/internal/pace"
 )
 
 const (
@@ -163,19 +164,13 @@ func (c *Clock) advance(at time.Duration, lastEntry int64, leads bool) {
 
 // follow reads the time regularly, so that the Clock notices each new entry soon after it arrives.
 func (c *Clock) follow(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			now := c.read(c.leadership.leading() != nil)
-			if c.local().Sub(now).Abs() < maxSkew {
-				c.setSettled()
-			}
-		case <-ctx.Done():
-			return nil
+	for range pace.Ticks(ctx, time.Second) {
+		now := c.read(c.leadership.leading() != nil)
+		if c.local().Sub(now).Abs() < maxSkew {
+			c.setSettled()
 		}
 	}
+	return nil
 }
 
 // runAsLeader compares the clocks while this node leads, and appends an entry if the

@@ -12,8 +12,8 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
+	"waypoint/internal/pace"
 )
 
 // announcer records this start in the cluster's state, and saves the addresses of the
@@ -26,8 +26,7 @@ type announcer struct {
 // run announces this start, however long that takes, until ctx ends. It returns
 // ErrRemoved if this node is no longer a member.
 func (a *announcer) run(ctx context.Context) error {
-	pause := backoff.New(100*time.Millisecond, 5*time.Second)
-	for {
+	for range pace.Backoff(ctx, 100*time.Millisecond, 5*time.Second) {
 		err := a.announce(ctx)
 		switch errs.KindOf(err) {
 		case 0:
@@ -37,10 +36,8 @@ func (a *announcer) run(ctx context.Context) error {
 			return fmt.Errorf("%w: %w", ErrRemoved, err)
 		}
 		a.cfg.Logger.Warn("cannot announce this start to the cluster yet", "error", err)
-		if pause.Wait(ctx) != nil {
-			return nil
-		}
 	}
+	return nil
 }
 
 func (a *announcer) announce(ctx context.Context) error {

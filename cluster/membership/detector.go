@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/nodepb"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 )
 
 // ErrRemoved ends a node that is not a member any more.
@@ -25,15 +26,8 @@ type removalDetector struct {
 // nil when ctx ends.
 func (d *removalDetector) run(ctx context.Context) error {
 	interval := d.cfg.Tuning.NoLeader
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	suspected := false // whether the previous tick raised the suspicion too
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for range pace.Ticks(ctx, interval) {
 		if !d.maybeRemoved() {
 			suspected = false
 			continue
@@ -43,6 +37,7 @@ func (d *removalDetector) run(ctx context.Context) error {
 		}
 		suspected = true
 	}
+	return nil
 }
 
 // maybeRemoved reports whether this node may have been removed: it knows of no

@@ -27,6 +27,7 @@ import (
 	"waypoint/cluster/pki"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/pace"
 	"waypoint/protocol"
 )
 
@@ -181,18 +182,12 @@ func HasKeyOf(node *clusterpb.Node, conn tls.ConnectionState) bool {
 func (p *Peers) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			p.closeRemoved()
-			p.connect()
-			p.watchNew(ctx, &watching)
-		case <-ctx.Done():
-			return nil
-		}
+	for range pace.Ticks(ctx, time.Second) {
+		p.closeRemoved()
+		p.connect()
+		p.watchNew(ctx, &watching)
 	}
+	return nil
 }
 
 // closeRemoved closes the connections to nodes that are no longer members. It leaves the other

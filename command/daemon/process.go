@@ -35,9 +35,7 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 	defer stopReloading()
 	var watchdog <-chan time.Time
 	if interval := sdnotify.Watchdog(env.Getenv); interval > 0 {
-		ticker := time.NewTicker(interval / 2)
-		defer ticker.Stop()
-		watchdog = ticker.C
+		watchdog = time.Tick(interval / 2)
 	}
 	done := make(chan error, 1)
 	go func() { done <- p.run(ctx) }()

@@ -13,7 +13,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 	"waypoint/machine/admin/procedure"
 )
 
@@ -92,7 +92,7 @@ func patchingUnsupported() error {
 func (s *drainSession) followPatch(ctx context.Context) (*machinepb.PatchRound, error) {
 	const callLimit = 10 * time.Second
 	var last string
-	for {
+	for range pace.Attempts(ctx, time.Second) {
 		callCtx, cancel := context.WithTimeout(ctx, callLimit)
 		reply, err := s.api.List(callCtx, &machinepb.ListRequest{})
 		cancel()
@@ -107,11 +107,9 @@ func (s *drainSession) followPatch(ctx context.Context) (*machinepb.PatchRound, 
 		case last == "", ctx.Err() == nil && !procedure.IsUnanswered(err):
 			return nil, fmt.Errorf("follow the patching: %w", err)
 		}
-		if err := task.Sleep(ctx, time.Second); err != nil {
-			fmt.Fprintln(s.env.Stderr, `The cluster goes on patching. To end that, run "waypoint machine patch -cancel".`)
-			return nil, err
-		}
 	}
+	fmt.Fprintln(s.env.Stderr, `The cluster goes on patching. To end that, run "waypoint machine patch -cancel".`)
+	return nil, ctx.Err()
 }
 
 // describePatch says what a running round is doing.

@@ -14,7 +14,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 )
 
 // rebootSettleLimit is how long the cluster may take after a machine has resumed until it can spare the next one.
@@ -203,9 +203,9 @@ func nextToReboot(machines []*machinepb.Status, pending []string) *machinepb.Sta
 func (r *reboots) awaitSpare(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, rebootSettleLimit)
 	defer cancel()
-	for {
+	for range pace.Attempts(ctx, time.Second) {
 		lines, err := r.blockers(ctx, []string{name})
-		if (err == nil && len(lines) == 0) || task.Sleep(ctx, time.Second) != nil {
+		if err == nil && len(lines) == 0 {
 			return
 		}
 	}
@@ -262,7 +262,7 @@ func (r *reboots) awaitReturn(ctx context.Context, before *machinepb.Status, boo
 // awaitHealthy returns an error if "waypoint machine list" keeps showing problems of a machine.
 func (r *reboots) awaitHealthy(ctx context.Context, name string) error {
 	deadline := time.Now().Add(rebootSettleLimit)
-	for {
+	for range pace.Attempts(ctx, time.Second) {
 		machines, err := r.list(ctx)
 		if err != nil {
 			return err
@@ -275,10 +275,8 @@ func (r *reboots) awaitHealthy(ctx context.Context, name string) error {
 			return errs.New(errs.Conflict, "machine %s is back, but not healthy: %s",
 				name, strings.Join(problems, "; "))
 		}
-		if err := task.Sleep(ctx, time.Second); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 // stopped says how to go on after an error, and returns the error.

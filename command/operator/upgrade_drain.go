@@ -16,6 +16,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/pace"
 	"waypoint/protocol/upgrade"
 )
 
@@ -151,9 +152,7 @@ type nodeDrainWatcher struct {
 func (d *nodeDrainWatcher) run(ctx context.Context, limit time.Duration) error {
 	d.began = time.Now()
 	d.lastResponse = d.began
-	ticker := time.NewTicker(nodeDrainPoll)
-	defer ticker.Stop()
-	for {
+	for range pace.Attempts(ctx, nodeDrainPoll) {
 		status, err := d.api.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: d.node.GetId()})
 		switch {
 		case err == nil:
@@ -162,22 +161,18 @@ func (d *nodeDrainWatcher) run(ctx context.Context, limit time.Duration) error {
 				return err
 			}
 		case ctx.Err() != nil:
-		// The select below reports why the context has ended.
+		// The loop ends, and the error below says why.
 		case cli.StreamBroken(err):
 		// The cluster may be electing a new leader, so ask again.
 		default:
 			return fmt.Errorf("drain node %s: %w", d.node.GetName(), err)
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return errs.New(errs.Deadline, "node %s cannot be stopped safely after %s: %s; it stays drained",
-					d.node.GetName(), limit, describeRemaining(d.last))
-			}
-			return ctx.Err()
-		}
 	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return errs.New(errs.Deadline, "node %s cannot be stopped safely after %s: %s; it stays drained",
+			d.node.GetName(), limit, describeRemaining(d.last))
+	}
+	return ctx.Err()
 }
 
 // check reports whether waiting is over, and if so, with which error. Otherwise it reports the progress.

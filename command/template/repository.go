@@ -16,6 +16,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/git/remote"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -108,14 +109,7 @@ func readRepository(ctx context.Context, request checkout.Request, progress io.W
 
 // limitSize returns an error as soon as a directory has more than maxRepository bytes, or else when ctx ends.
 func limitSize(ctx context.Context, dir string) error {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-		}
+	for range pace.Ticks(ctx, time.Second) {
 		var size int64
 		// Git renames and removes files meanwhile, so errors are expected.
 		_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
@@ -129,4 +123,5 @@ func limitSize(ctx context.Context, dir string) error {
 				maxRepository>>20)
 		}
 	}
+	return ctx.Err()
 }

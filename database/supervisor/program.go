@@ -70,11 +70,9 @@ func (p *Program) Signal(signal os.Signal) { _ = p.cmd.Process.Signal(signal) }
 // Stop asks the program to end, and kills it if it has not done so within the limit.
 func (p *Program) Stop(limit time.Duration) {
 	p.Signal(syscall.SIGTERM)
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
 	select {
 	case <-p.ended:
-	case <-timer.C:
+	case <-time.After(limit):
 		p.Signal(syscall.SIGKILL)
 	}
 }

@@ -107,11 +107,9 @@ func (w *fileWriter) close(limit time.Duration) {
 	if w.set.KeepsFiles() {
 		limit = fileSaveWait
 	}
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
 	select {
 	case <-w.ended:
-	case <-timer.C:
+	case <-time.After(limit):
 	}
 }
 

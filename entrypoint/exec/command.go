@@ -103,11 +103,9 @@ func (c *command) stop() {
 	} else {
 		c.reaper.Stop(c.process, syscall.SIGTERM)
 	}
-	timer := time.NewTimer(StopWait)
-	defer timer.Stop()
 	select {
 	case <-c.process.Exited:
-	case <-timer.C:
+	case <-time.After(StopWait):
 		c.process.Group.Signal(syscall.SIGKILL)
 		<-c.process.Exited
 	}

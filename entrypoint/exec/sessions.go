@@ -216,12 +216,10 @@ func (s *Sessions) reserve(id string) bool {
 // acquireSlot waits briefly for a slot: a client that has just seen a session end
 // may open the next one before the slot is free.
 func (s *Sessions) acquireSlot(ctx context.Context) bool {
-	timer := time.NewTimer(slotWait)
-	defer timer.Stop()
 	select {
 	case s.running <- struct{}{}:
 		return true
-	case <-timer.C:
+	case <-time.After(slotWait):
 	case <-ctx.Done():
 	}
 	return false

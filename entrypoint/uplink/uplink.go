@@ -303,11 +303,9 @@ func (u *Uplink) Finish(bye *entrypointpb.Goodbye, limit time.Duration) {
 	if !attached {
 		return
 	}
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
 	select {
 	case <-u.goodbyeTaken:
-	case <-timer.C:
+	case <-time.After(limit):
 	}
 }
 

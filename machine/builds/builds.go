@@ -20,8 +20,8 @@ import (
 
 	"waypoint/internal/buildstep"
 	"waypoint/internal/logonce"
+	"waypoint/internal/pace"
 	"waypoint/internal/slice"
-	"waypoint/internal/task"
 	"waypoint/machine/cgroup"
 )
 
@@ -48,15 +48,13 @@ type Limiter struct {
 // Run limits new builds until ctx ends.
 func (l *Limiter) Run(ctx context.Context) error {
 	var causes logonce.Filter
-	for {
+	for range pace.Attempts(ctx, interval) {
 		err := errors.Join(l.moveCommands(), l.limitSteps())
 		if err != nil && causes.First(err.Error()) {
 			l.Logger.Warn("failed to limit a build", "error", err)
 		}
-		if err := task.Sleep(ctx, interval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 // moveCommands moves hooks and builders out of the runner's cgroup, where they would use the reserve of the services.

@@ -24,6 +24,7 @@ import (
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/link"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/btrfs"
 	"waypoint/machine/pause"
@@ -171,7 +172,7 @@ func (s *Service) loadCertificate() {
 
 // serve answers on the machine's port until ctx ends.
 func (s *Service) serve(ctx context.Context) error {
-	for {
+	for range pace.Attempts(ctx, lateLimit) {
 		if s.own.get().certificate == nil {
 			s.loadCertificate()
 		}
@@ -179,10 +180,8 @@ func (s *Service) serve(ctx context.Context) error {
 			err := s.listen(ctx, certificate)
 			s.own.update(func(o *own) { o.linkError = err })
 		}
-		if err := task.Sleep(ctx, lateLimit); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (s *Service) listen(ctx context.Context, certificate *tls.Certificate) error {

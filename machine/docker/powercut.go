@@ -18,7 +18,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/diskspace"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 )
 
 // Docker syncs neither the layers of images nor the options of volumes. The kernel takes half a minute or more to write
@@ -34,14 +34,12 @@ const (
 // SyncImages writes the engine's data to disk whenever it has got an image, until ctx ends. The engine would take an
 // image with empty files for complete, and so never pull it again.
 func (e Engine) SyncImages(ctx context.Context, logger hclog.Logger) error {
-	for {
+	for range pace.Attempts(ctx, reconnectPause) {
 		if err := e.syncAfterEvents(ctx); !errors.Is(err, ErrStopped) {
 			logger.Debug("failed to write new images to disk", "error", err)
 		}
-		if err := task.Sleep(ctx, reconnectPause); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (e Engine) syncAfterEvents(ctx context.Context) error {

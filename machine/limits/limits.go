@@ -20,6 +20,7 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/internal/atomicfile"
+	"waypoint/internal/pace"
 	"waypoint/internal/slice"
 	"waypoint/internal/task"
 	"waypoint/machine/cgroup"
@@ -103,12 +104,10 @@ func (k *Keeper) Prepare() {
 func (k *Keeper) Run(ctx context.Context) error { return task.Run(ctx, k.keep, k.monitor.Run) }
 
 func (k *Keeper) keep(ctx context.Context) error {
-	for {
+	for range pace.Attempts(ctx, interval) {
 		k.facts.Store(k.repair(ctx))
-		if err := task.Sleep(ctx, interval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (k *Keeper) repair(ctx context.Context) *machinepb.Limits {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/internal/pace"
 	"waypoint/internal/subprocess"
-	"waypoint/internal/task"
 )
 
 //go:embed apt.sh
@@ -65,15 +65,13 @@ func runAPT(ctx context.Context, what step) (string, error) {
 
 // awaitUnit waits until no step runs. It polls, because an update of systemd or D-Bus would break a connection.
 func awaitUnit(ctx context.Context) error {
-	for {
+	for range pace.Attempts(ctx, time.Second) {
 		state, _ := command(ctx, "systemctl", "is-active", unit) // The command fails for every state but "active".
 		if state == "inactive" || state == "failed" {
 			return nil
 		}
-		if err := task.Sleep(ctx, time.Second); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func command(ctx context.Context, name string, args ...string) (string, error) {

@@ -15,8 +15,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/confined"
+	"waypoint/internal/pace"
 	"waypoint/internal/rank"
-	"waypoint/internal/task"
 	"waypoint/machine/cgroup"
 	"waypoint/machine/docker"
 )
@@ -64,14 +64,12 @@ func (c container) oomKill() *machinepb.Incident {
 
 // followEngine keeps the list of containers, and records the kernel's kills in them.
 func (m *Monitor) followEngine(ctx context.Context) error {
-	for {
+	for range pace.Attempts(ctx, reconnectPause) {
 		if err := m.followEvents(ctx); !errors.Is(err, docker.ErrStopped) {
 			m.cfg.Logger.Debug("failed to follow the containers of the Docker engine", "error", err)
 		}
-		if err := task.Sleep(ctx, reconnectPause); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (m *Monitor) followEvents(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/linkpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -46,17 +47,15 @@ func New(dir string, volume Volume) *Machine {
 
 // Run removes what trials have left because the service was killed or Docker has failed, until ctx ends.
 func (m *Machine) Run(ctx context.Context) error {
-	for {
+	for range pace.Attempts(ctx, sweepInterval) {
 		select {
 		case m.busy <- struct{}{}:
 			_ = m.remove(ctx) // The next round tries again.
 			<-m.busy
 		default:
 		}
-		if err := task.Sleep(ctx, sweepInterval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 // Serve takes the steps of one trial. It connects only to the IP addresses in machineAddrs.

@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 )
 
 // StopSeconds is the time between SIGTERM and SIGKILL. The entrypoint kills its command after 25 seconds.
@@ -192,16 +192,13 @@ func (e *Engine) exec(
 		return 0, err
 	}
 	// The output can end before the engine has noticed that the command has exited.
-	pause := backoff.New(10*time.Millisecond, time.Second)
-	for {
+	for range pace.Backoff(ctx, 10*time.Millisecond, time.Second) {
 		found, err := e.ExecInspect(ctx, created.ID, client.ExecInspectOptions{})
 		if err != nil || !found.Running {
 			return found.ExitCode, err
 		}
-		if err := pause.Wait(ctx); err != nil {
-			return 0, err
-		}
 	}
+	return 0, ctx.Err()
 }
 
 // VolumeAt returns the mount of a volume that does not get the files which the image has at the target. An empty name

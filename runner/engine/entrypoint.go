@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 )
@@ -84,15 +84,11 @@ func makeHostsWritable(ctx context.Context, e *Engine, id string) {
 // can correct the names of apps as any user. It also provides the sockets of this machine's servers. It outlasts
 // restarts of the engine, and returns when ctx ends.
 func PrepareTasks(ctx context.Context) {
-	pause := backoff.New(time.Second, 15*time.Second)
-	for {
+	for range pace.Backoff(ctx, time.Second, 15*time.Second) {
 		if e, err := Connect(ctx); err == nil {
 			e.ProvideSockets(ctx)
 			prepareTasks(ctx, e)
 			e.Close()
-		}
-		if pause.Wait(ctx) != nil {
-			return
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 	"waypoint/runner/plugin"
 )
 
@@ -16,14 +17,10 @@ import (
 // because a pull could take longer than all the rest of a takeover. Only a manager knows the services. The function
 // passes each failed pull to report and tries again later. It returns when ctx ends.
 func PrefetchImages(ctx context.Context, report func(image string, err error)) {
-	pause := backoff.New(time.Second, 15*time.Second)
-	for {
+	for range pace.Backoff(ctx, time.Second, 15*time.Second) {
 		if e, err := Connect(ctx); err == nil {
 			prefetchImages(ctx, e, report)
 			e.Close()
-		}
-		if pause.Wait(ctx) != nil {
-			return
 		}
 	}
 }

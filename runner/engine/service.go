@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 )
 
 // Service is a service of the swarm, as it was when it was listed or created.
@@ -115,10 +115,9 @@ func (s *Service) awaitReaper(ctx context.Context) {
 	awaitsDeletion := func(t swarm.Task) bool {
 		return t.DesiredState == swarm.TaskStateRemove && (TaskEnded(&t) || t.NodeID == "")
 	}
-	pause := backoff.New(50*time.Millisecond, 200*time.Millisecond)
-	for {
+	for range pace.Backoff(ctx, 50*time.Millisecond, 200*time.Millisecond) {
 		tasks, err := s.Tasks(ctx)
-		if err != nil || !slices.ContainsFunc(tasks, awaitsDeletion) || pause.Wait(ctx) != nil {
+		if err != nil || !slices.ContainsFunc(tasks, awaitsDeletion) {
 			return
 		}
 	}

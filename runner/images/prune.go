@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"waypoint/api/imagepb"
+	"waypoint/internal/pace"
 )
 
 const (
@@ -18,15 +19,8 @@ const (
 
 // prune regularly deletes images that are not used, in the registry and its engine, until ctx ends.
 func (r *Registry) prune(ctx context.Context, c *cluster) error {
-	tick := time.NewTicker(pruneEvery)
-	defer tick.Stop()
 	var idle map[string]bool
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for range pace.Ticks(ctx, pruneEvery) {
 		used, err := c.pruneOnce(ctx, time.Now().Add(-r.cfg.Unused))
 		if err == nil {
 			idle, err = r.pruneEngine(ctx, used, idle)
@@ -35,6 +29,7 @@ func (r *Registry) prune(ctx context.Context, c *cluster) error {
 			r.cfg.Logger.Warn("cannot delete unused images", "error", err)
 		}
 	}
+	return nil
 }
 
 // pruneEngine removes the images that the engine has pulled and that neither a deployment nor a container uses. It

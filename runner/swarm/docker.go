@@ -14,6 +14,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/hostnet"
+	"waypoint/internal/pace"
 	"waypoint/runner/engine"
 )
 
@@ -224,21 +225,15 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()
-	tick := time.NewTicker(roleInterval)
-	defer tick.Stop()
-	for {
+	for range pace.Attempts(ctx, roleInterval) {
 		// Errors are ignored, because the swarm may have no leader for a moment.
 		found, err = e.NodeInspect(ctx, node, client.NodeInspectOptions{})
 		if err == nil && hasRole(found.Node, spec.Role) {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: "+
-				"check that the machines reach each other at the ports %s", node, spec.Role, roleTimeout, ports)
-		}
 	}
+	return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: "+
+		"check that the machines reach each other at the ports %s", node, spec.Role, roleTimeout, ports)
 }
 
 // Remove removes a node that is down from the swarm. The node must not be a manager.

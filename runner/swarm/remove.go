@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 )
 
 // Removal is what Remove has done.
@@ -95,22 +96,16 @@ func awaitKnown(ctx context.Context, engine Engine, host string, output io.Write
 // completes the message "waiting until".
 func await(ctx context.Context, engine Engine, goal string, output io.Writer, done func(*State) bool) error {
 	deadline := time.Now().Add(electionTime)
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for first := true; ; first = false {
+	for attempt := range pace.Attempts(ctx, time.Second) {
 		state, err := engine.State(ctx)
 		if err != nil || done(state) || time.Now().After(deadline) {
 			return err
 		}
-		if first {
+		if attempt == 0 {
 			fmt.Fprintf(output, "waiting until %s\n", goal)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return errs.New(errs.Canceled, "wait until %s: %w", goal, context.Cause(ctx))
-		}
 	}
+	return errs.New(errs.Canceled, "wait until %s: %w", goal, context.Cause(ctx))
 }
 
 // lostNodes returns the nodes of a machine that are down.

@@ -17,6 +17,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/admin/setup"
 )
@@ -185,7 +186,7 @@ func (c Cluster) awaitJob(ctx context.Context, site *bucketpb.Site, id string) e
 	}
 	show("restoring in job " + id)
 	answeredAt := time.Now()
-	for {
+	for range pace.Attempts(ctx, pollInterval) {
 		reply, err := jobpb.NewJobServiceClient(c.Conn).Get(ctx, &jobpb.GetRequest{Id: id})
 		if err == nil {
 			answeredAt = time.Now()
@@ -203,10 +204,8 @@ func (c Cluster) awaitJob(ctx context.Context, site *bucketpb.Site, id string) e
 		case job.GetEndedAt() != nil:
 			return fmt.Errorf(`%s (see "waypoint job watch %s")`, cmp.Or(job.GetError(), "its job was canceled"), id)
 		}
-		if err := task.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 // awaitEnd waits until the leader has let the cluster begin its regular work.

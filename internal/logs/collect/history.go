@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/logs/block"
 	"waypoint/internal/logs/history"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -97,19 +98,13 @@ func (w *historyWriter) copy(ctx context.Context, blocks []*loghistorypb.Block) 
 }
 
 func (w *historyWriter) maintain(ctx context.Context) error {
-	ticker := time.NewTicker(maintainEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			destroyed := w.cfg.Destroyed(ctx, w.store.Projects())
-			if err := w.store.Maintain(ctx, destroyed); err != nil && ctx.Err() == nil {
-				w.report(&w.writeErr, err)
-			}
-		case <-ctx.Done():
-			return nil
+	for range pace.Ticks(ctx, maintainEvery) {
+		destroyed := w.cfg.Destroyed(ctx, w.store.Projects())
+		if err := w.store.Maintain(ctx, destroyed); err != nil && ctx.Err() == nil {
+			w.report(&w.writeErr, err)
 		}
 	}
+	return nil
 }
 
 // report records how an operation has ended, and logs when it begins to fail.

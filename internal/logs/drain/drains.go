@@ -20,6 +20,7 @@ import (
 	"waypoint/api/loghistorypb"
 	"waypoint/errs"
 	"waypoint/internal/logs/block"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -159,18 +160,12 @@ func (d *Drains) write(blocks []*loghistorypb.Block) {
 }
 
 func (d *Drains) saveMarks(ctx context.Context) {
-	ticker := time.NewTicker(saveEvery)
-	defer ticker.Stop()
-	for saved := uint64(0); ; {
-		select {
-		case now := <-ticker.C:
-			before := saved
-			saved = d.marks.save(d.marksPath(), saved)
-			if saved != before {
-				d.marks.forget(now.Add(-keepMarks), d.cfg.Exists)
-			}
-		case <-ctx.Done():
-			return
+	var saved uint64
+	for now := range pace.Ticks(ctx, saveEvery) {
+		before := saved
+		saved = d.marks.save(d.marksPath(), saved)
+		if saved != before {
+			d.marks.forget(now.Add(-keepMarks), d.cfg.Exists)
 		}
 	}
 }
@@ -179,14 +174,7 @@ func (d *Drains) saveMarks(ctx context.Context) {
 func (d *Drains) shareMarks(ctx context.Context) {
 	var calls task.WaitGroup
 	defer calls.Wait()
-	ticker := time.NewTicker(shareEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range pace.Ticks(ctx, shareEvery) {
 		d.marks.release(false)
 		for id, p := range d.currentPeers() {
 			if p.mu.TryLock() {

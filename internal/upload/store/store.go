@@ -19,6 +19,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/diskspace"
+	"waypoint/internal/pace"
 	"waypoint/internal/upload"
 )
 
@@ -73,18 +74,12 @@ func Open(cfg Config) (*Store, error) {
 
 // Run deletes folders that were not used for long, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
-	for {
+	for range pace.Attempts(ctx, sweepEvery) {
 		if err := s.makeRoom(0); err != nil {
 			s.cfg.Logger.Warn("cannot delete old uploads", "error", err)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }
 
 // storedFolder is a folder on disk.

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 )
 
 const (
@@ -71,10 +72,8 @@ func (f *Follower) Resume(ctx context.Context, name string) error {
 func (f *Follower) Await(
 	ctx context.Context, name, unfinished string, done func(*machinepb.Machine) (bool, error),
 ) error {
-	ticker := time.NewTicker(drainPoll)
-	defer ticker.Stop()
 	last := "no server has answered"
-	for {
+	for range pace.Attempts(ctx, drainPoll) {
 		m, err := f.Machine(ctx, name)
 		switch {
 		case err == nil:
@@ -88,19 +87,15 @@ func (f *Follower) Await(
 				f.progress(line)
 			}
 		case ctx.Err() != nil, IsUnanswered(err):
-			// The server may be restarting. If the context has ended, the select below says so.
+			// The server may be restarting. If the context has ended, so does the loop.
 		default:
 			return err
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return errs.New(errs.Deadline, "machine %s %s: %s", name, unfinished, last)
-			}
-			return ctx.Err()
-		}
 	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return errs.New(errs.Deadline, "machine %s %s: %s", name, unfinished, last)
+	}
+	return ctx.Err()
 }
 
 // Machine reads one machine.

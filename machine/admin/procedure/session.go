@@ -22,6 +22,7 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/admin/lifecycle"
 	"waypoint/machine/admin/setup"
@@ -219,7 +220,7 @@ func (s *Session) awaitCluster(
 ) (*lifecycle.Cluster, error) {
 	deadline := time.Now().Add(limit)
 	last := &lifecycle.Cluster{}
-	for {
+	for range pace.Attempts(ctx, clusterPoll) {
 		var text string
 		c, err := s.readMachines(ctx)
 		switch {
@@ -237,10 +238,8 @@ func (s *Session) awaitCluster(
 		if time.Now().After(deadline) {
 			return last, errs.New(errs.Deadline, "after %s, %s", limit, text)
 		}
-		if err := task.Sleep(ctx, clusterPoll); err != nil {
-			return last, err
-		}
 	}
+	return last, ctx.Err()
 }
 
 // AddAddrs returns a function that appends those of the given addresses that a list lacks.

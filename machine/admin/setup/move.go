@@ -13,7 +13,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 	"waypoint/machine/admin/lifecycle"
 )
 
@@ -229,12 +229,9 @@ func (mv swarmMove) awaitVolumes(ctx context.Context, nodes []string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, volumesTimeout)
 	defer cancel()
-	for {
+	for range pace.Attempts(ctx, time.Second) {
 		list, err := volumepb.NewVolumeServiceClient(s.session.conn).List(ctx, &volumepb.ListRequest{})
 		if err == nil && !slices.ContainsFunc(list.GetVolumes(), isOutdated) {
-			return
-		}
-		if task.Sleep(ctx, time.Second) != nil {
 			return
 		}
 	}

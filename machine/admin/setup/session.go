@@ -20,7 +20,7 @@ import (
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/internal/access"
-	"waypoint/internal/task"
+	"waypoint/internal/pace"
 )
 
 const (
@@ -221,7 +221,7 @@ func (c *session) readStatus(ctx context.Context) (*clusterState, error) {
 // await reads the cluster's status until pending returns "". Otherwise pending says what is wrong if it stays so.
 func (c *session) await(ctx context.Context, pending func(*clusterState) string) error {
 	deadline := time.Now().Add(awaitTimeout)
-	for {
+	for range pace.Attempts(ctx, pollInterval) {
 		status, err := c.readStatus(ctx)
 		switch {
 		case err == nil:
@@ -236,8 +236,6 @@ func (c *session) await(ctx context.Context, pending func(*clusterState) string)
 		if time.Now().After(deadline) {
 			return err
 		}
-		if err := task.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
+	"waypoint/internal/pace"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -38,8 +38,7 @@ func (l *launch) networkVariable(ctx context.Context, e *engine.Engine, name str
 	}
 	ctx, cancel := context.WithTimeout(ctx, subnetTimeout)
 	defer cancel()
-	pause := backoff.New(20*time.Millisecond, time.Second)
-	for {
+	for range pace.Backoff(ctx, 20*time.Millisecond, time.Second) {
 		found, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
 		for _, config := range found.Network.IPAM.Config {
 			if config.Subnet.Addr().Is4() {
@@ -47,11 +46,11 @@ func (l *launch) networkVariable(ctx context.Context, e *engine.Engine, name str
 			}
 		}
 		// Only the network of a swarm gets its subnet later.
-		isLocal := err == nil && found.Network.Scope == "local"
-		if isLocal || pause.Wait(ctx) != nil {
-			return nil
+		if err == nil && found.Network.Scope == "local" {
+			break
 		}
 	}
+	return nil
 }
 
 // awaitNames waits until other apps no longer resolve the app's name to a deployment that was replaced and still runs.

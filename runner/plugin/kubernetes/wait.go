@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/errs"
+	"waypoint/internal/pace"
 	"waypoint/runner/plugin"
 )
 
@@ -60,20 +61,15 @@ func (c *cluster) awaitPods(ctx context.Context, d *plugin.Deployment, limit tim
 
 // poll calls done until it returns true or an error, or until limit has passed, which is no error.
 func poll(ctx context.Context, what string, limit time.Duration, done func() (bool, error)) error {
-	timeout := time.NewTimer(limit)
-	defer timeout.Stop()
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for range pace.Attempts(limited, pollInterval) {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return errs.New(errs.Canceled, "wait for %s: %w", what, context.Cause(ctx))
-		case <-timeout.C:
-			return nil
-		case <-ticker.C:
-		}
 	}
+	if ctx.Err() != nil {
+		return errs.New(errs.Canceled, "wait for %s: %w", what, context.Cause(ctx))
+	}
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/pace"
 	"waypoint/runner/plugin"
 )
 
@@ -120,13 +121,12 @@ func (p *Platform) end(ctx context.Context, processes []process, sig syscall.Sig
 // awaitExit waits until all processes have exited. After limit it returns
 // errs.Deadline.
 func (p *Platform) awaitExit(ctx context.Context, handles []*handle, limit time.Duration) error {
-	ticker := time.NewTicker(p.config.Poll)
-	defer ticker.Stop()
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	for {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var left int
+	for range pace.Attempts(limited, p.config.Poll) {
 		p.reap()
-		left := 0
+		left = 0
 		for _, h := range handles {
 			if h.alive() {
 				left++
@@ -135,12 +135,9 @@ func (p *Platform) awaitExit(ctx context.Context, handles []*handle, limit time.
 		if left == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return errs.New(errs.Canceled, "wait for %d instances to exit: %w", left, context.Cause(ctx))
-		case <-timer.C:
-			return errs.New(errs.Deadline, "%d instances did not exit within %s", left, limit)
-		case <-ticker.C:
-		}
 	}
+	if ctx.Err() != nil {
+		return errs.New(errs.Canceled, "wait for %d instances to exit: %w", left, context.Cause(ctx))
+	}
+	return errs.New(errs.Deadline, "%d instances did not exit within %s", left, limit)
 }

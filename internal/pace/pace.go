@@ -1,0 +1,51 @@
+// Package pace times loops that repeat until their context ends. It must not know what a loop does or waits for.
+//
+// A loop over one of its sequences ends by itself only when the context has ended, so the statement after the loop
+// handles that case.
+package pace
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"waypoint/internal/backoff"
+	"waypoint/internal/task"
+)
+
+// Ticks yields the time at each interval, for the first time after one interval. A slow loop misses ticks.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticks := time.Tick(interval)
+		for {
+			select {
+			case now := <-ticks:
+				if !yield(now) {
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// Attempts yields 0 at once, even if ctx has ended. It pauses after each attempt, and then yields the next number.
+func Attempts(ctx context.Context, pause time.Duration) iter.Seq[int] {
+	return attempts(ctx, func() time.Duration { return pause })
+}
+
+// Backoff is like Attempts, with pauses that grow from about shortest to longest.
+func Backoff(ctx context.Context, shortest, longest time.Duration) iter.Seq[int] {
+	return attempts(ctx, backoff.New(shortest, longest).Next)
+}
+
+func attempts(ctx context.Context, pause func() time.Duration) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for n := 0; yield(n); n++ {
+			if task.Sleep(ctx, pause()) != nil {
+				return
+			}
+		}
+	}
+}
