@@ -25,11 +25,7 @@ Backups outlive their workspace. Only admins see those of a destroyed project.`,
 		Examples: `waypoint backup list -project=shop`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				reply, err := listBackups(ctx, cc, sel.Project, cmp.Or(sel.Workspace, "default"))
 				if err != nil {
 					return err

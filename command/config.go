@@ -369,11 +369,7 @@ func (c *configScope) read(env *cli.Env, effective bool) (*configpb.Scope, error
 	if c.global {
 		return nil, cli.Usagef("-effective cannot be combined with -global")
 	}
-	sel, err := c.scope.Select(env)
-	if err != nil {
-		return nil, err
-	}
-	ref, err := sel.OneApp()
+	ref, err := c.scope.SelectApp(env)
 	if err != nil {
 		return nil, err
 	}

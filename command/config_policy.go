@@ -86,11 +86,7 @@ policy with the one in the file.`,
 			if err := change.check(); err != nil {
 				return err
 			}
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			ref, err := sel.OneApp()
+			ref, err := scope.SelectApp(env)
 			if err != nil {
 				return err
 			}

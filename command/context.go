@@ -95,11 +95,7 @@ func listContexts(env *cli.Env, store *contexts.Store, asJSON bool) error {
 // changeContext returns the Run function of a command that changes the context NAME. Afterwards the command prints
 // done, which is a format for the name.
 func changeContext(change func(*contexts.Store, string) error, done string) cli.RunFunc {
-	return func(_ context.Context, env *cli.Env, args []string) error {
-		name, err := cli.OneArg(args, "NAME")
-		if err != nil {
-			return err
-		}
+	return cli.WithOneArg("NAME", func(_ context.Context, env *cli.Env, name string) error {
 		store, err := contexts.New(env.Getenv)
 		if err != nil {
 			return err
@@ -109,7 +105,7 @@ func changeContext(change func(*contexts.Store, string) error, done string) cli.
 		}
 		_, err = fmt.Fprintf(env.Stdout, done, name)
 		return err
-	}
+	})
 }
 
 func contextUseCommand() *cli.Command {
@@ -141,15 +137,12 @@ func contextCreateCommand() *cli.Command {
 context becomes the default.`,
 		Examples: `waypoint context create ci -addr=10.0.0.1:9701 -ca=sha256:4f6c... -token=@token.txt`,
 		Flags:    f,
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(_ context.Context, env *cli.Env, name string) error {
 			if addr == "" || ca == "" {
 				return cli.Usagef("-addr and -ca are required")
 			}
 			c := &contexts.Context{Addrs: cli.SplitList(addr)}
+			var err error
 			if c.CA, err = cli.ReadTrimmed(env, ca); err != nil {
 				return err
 			}
@@ -157,7 +150,7 @@ context becomes the default.`,
 				return err
 			}
 			return createContext(env, name, c, replace, use)
-		},
+		}),
 	}
 }
 

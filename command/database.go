@@ -50,11 +50,7 @@ func withDatabase(
 	if len(args) > 1 {
 		return cli.Usagef("name one database, not %d", len(args))
 	}
-	sel, err := scope.Select(env)
-	if err != nil {
-		return err
-	}
-	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 		list, err := listDatabases(ctx, cc, &apppb.Ref{Project: sel.Project, Workspace: sel.Workspace})
 		if err != nil {
 			return err

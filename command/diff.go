@@ -37,11 +37,7 @@ Variables from "waypoint config set" are not compared: they reach all deployment
 			if len(args) != 2 {
 				return cli.Usagef("select two deployments, for example: waypoint deployment diff v11 v12")
 			}
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			ref, err := sel.OneApp()
+			ref, err := scope.SelectApp(env)
 			if err != nil {
 				return err
 			}

@@ -41,16 +41,8 @@ Run it again to change a redirect, a port, or the app of a path.`,
 			waypoint hostname add -app=files -port=9001 console.example.com
 			waypoint hostname add -app=api shop.example.com/api`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "DOMAIN")
-			if err != nil {
-				return err
-			}
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			ref, err := sel.OneApp()
+		Run: cli.WithOneArg("DOMAIN", func(ctx context.Context, env *cli.Env, name string) error {
+			ref, err := scope.SelectApp(env)
 			if err != nil {
 				return err
 			}
@@ -67,7 +59,7 @@ Run it again to change a redirect, a port, or the app of a path.`,
 				}
 				return conn.Show(env, reply, output.Linef("%s", describeAdded(added, ref, redirect != "")))
 			})
-		},
+		}),
 	}
 }
 
@@ -109,11 +101,7 @@ func hostnameDeleteCommand() *cli.Command {
 		Examples: `waypoint hostname delete shop.example.com
 			waypoint hostname delete shop.example.com/api`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "DOMAIN")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("DOMAIN", func(ctx context.Context, env *cli.Env, name string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				request := &hostnamepb.DeleteHostnameRequest{Name: name}
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteHostname(ctx, request)
@@ -122,7 +110,7 @@ func hostnameDeleteCommand() *cli.Command {
 				}
 				return conn.Show(env, reply, output.Linef("Deleted %s.", name))
 			})
-		},
+		}),
 	}
 }
 

@@ -47,11 +47,7 @@ You can repeat both commands. They need root or sudo on the old host, and an adm
 			waypoint import -finish ssh://root@old.example.com/blog`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			source, err := cli.OneArg(args, "ssh://USER@HOST/PROJECT")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("ssh://USER@HOST/PROJECT", func(ctx context.Context, env *cli.Env, source string) error {
 			destination, project, err := oldhost.ParseSource(source)
 			if err != nil {
 				return cli.Usagef("%v", err)
@@ -74,7 +70,7 @@ You can repeat both commands. They need root or sudo on the old host, and an adm
 				i.cc, i.site = cc, oldhost.Site{Shell: shell, Project: project}
 				return i.run(ctx, finish, approve)
 			})
-		},
+		}),
 	}
 }
 

@@ -107,11 +107,7 @@ func jobInspectCommand() *cli.Command {
 		Examples: `waypoint job inspect 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
 		Complete: f.FromCluster(jobIDs()),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			id, err := cli.OneArg(args, "job ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("job ID", func(ctx context.Context, env *cli.Env, id string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := jobpb.NewJobServiceClient(cc).Get(ctx, &jobpb.GetRequest{Id: id})
 				if err != nil {
@@ -119,7 +115,7 @@ func jobInspectCommand() *cli.Command {
 				}
 				return conn.Show(env, reply, func(w io.Writer) error { return showJob(w, env, reply.GetJob()) })
 			})
-		},
+		}),
 	}
 }
 
@@ -185,11 +181,7 @@ func jobCancelCommand() *cli.Command {
 		Examples: `waypoint job cancel 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
 		Complete: f.FromCluster(jobIDs(jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING)),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			id, err := cli.OneArg(args, "job ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("job ID", func(ctx context.Context, env *cli.Env, id string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := jobpb.NewJobServiceClient(cc).Cancel(ctx, &jobpb.CancelRequest{Id: id, Force: force})
 				if err != nil {
@@ -200,7 +192,7 @@ func jobCancelCommand() *cli.Command {
 				}
 				return conn.Show(env, reply, output.Linef("Canceling job %s.", id))
 			})
-		},
+		}),
 	}
 }
 

@@ -261,11 +261,7 @@ otherwise 1. Ctrl-C leaves the job running.`,
 		Flags:    f,
 		Complete: f.FromCluster(jobIDs()),
 		Signals:  true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			id, err := cli.OneArg(args, "job ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("job ID", func(ctx context.Context, env *cli.Env, id string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				view := &jobView{env: env, cc: cc, id: id, json: conn.JSON, interrupt: detachOnInterrupt(id)}
 				job, err := view.run(ctx)
@@ -274,7 +270,7 @@ otherwise 1. Ctrl-C leaves the job running.`,
 				}
 				return jobError(job)
 			})
-		},
+		}),
 	}
 }
 

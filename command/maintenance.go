@@ -47,11 +47,7 @@ func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintena
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return func(ctx context.Context, env *cli.Env, _ []string) error {
-		sel, err := scope.Select(env)
-		if err != nil {
-			return err
-		}
-		ref, err := sel.OneApp()
+		ref, err := scope.SelectApp(env)
 		if err != nil {
 			return err
 		}

@@ -140,11 +140,7 @@ type targetFunc func(context.Context, *cli.Env, notifypb.NotifyServiceClient, *n
 func targetCommand(c *cli.Command, conn *cli.Connection, run targetFunc) *cli.Command {
 	c.Args = "[PROJECT/]NAME"
 	c.Complete = c.Flags.FromCluster(targetNames)
-	c.Run = func(ctx context.Context, env *cli.Env, args []string) error {
-		name, err := cli.OneArg(args, "name of the target")
-		if err != nil {
-			return err
-		}
+	c.Run = cli.WithOneArg("name of the target", func(ctx context.Context, env *cli.Env, name string) error {
 		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 			api := notifypb.NewNotifyServiceClient(cc)
 			reply, err := api.ListTargets(ctx, &notifypb.ListTargetsRequest{})
@@ -158,7 +154,7 @@ func targetCommand(c *cli.Command, conn *cli.Connection, run targetFunc) *cli.Co
 			}
 			return errs.New(errs.NotFound, "there is no target with this name: see \"waypoint notify list\"")
 		})
-	}
+	})
 	return c
 }
 

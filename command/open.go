@@ -30,11 +30,7 @@ gets a cookie for 12 hours. A script can do that with: curl -L -c cookies "$(way
 			waypoint open -app=web -deployment=v3`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				ref, err := appToOpen(ctx, cc, sel)
 				if err != nil {
 					return err

@@ -45,11 +45,7 @@ Ctrl-C ends it. If a server fails, open connections end and new ones use another
 				return err
 			}
 			scope.App = args[0]
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				// Without an ID the server chooses an instance for each connection.
 				id, err := instanceID(ctx, deploymentpb.NewDeploymentServiceClient(cc), sel.Ref(), instance)
 				if err != nil {

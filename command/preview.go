@@ -40,11 +40,7 @@ Either way, a token that is limited to workspaces cannot change it, and all serv
 			waypoint preview list -project=shop -json`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				reply, err := listPreviews(ctx, cc, sel.Project, 0)
 				if err != nil {
 					return err

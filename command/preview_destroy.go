@@ -54,11 +54,7 @@ func (opts *previewDestroyFlags) run(ctx context.Context, env *cli.Env, args []s
 	if err != nil {
 		return err
 	}
-	sel, err := opts.scope.Select(env)
-	if err != nil {
-		return err
-	}
-	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return opts.conn.RunIn(ctx, env, opts.scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 		numbers, err := opts.choose(ctx, env, cc, sel.Project, number)
 		if err != nil {
 			return err

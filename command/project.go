@@ -146,11 +146,7 @@ project file too, or the next "waypoint up" registers it again.`,
 			waypoint project destroy shop -app=example`,
 		Flags:    f,
 		Complete: cli.CompleteProjects(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(ctx context.Context, env *cli.Env, name string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				// An empty -app, as from an unset variable in a script, must not delete the whole project.
 				if f.IsSet("app") {
@@ -170,7 +166,7 @@ project file too, or the next "waypoint up" registers it again.`,
 					return showDestroyed(w, name, reply.GetPredecessor())
 				})
 			})
-		},
+		}),
 	}
 }
 

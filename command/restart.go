@@ -44,11 +44,7 @@ Ctrl-C ends the command; the restart continues.`,
 			waypoint restart -app=web -deployment=v3 -detach`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				api := deploymentpb.NewDeploymentServiceClient(cc)
 				targets, err := deploymentsToRestart(ctx, api, sel.Ref(), deployment)
 				if err != nil {

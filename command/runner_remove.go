@@ -32,11 +32,7 @@ the swarm again. "waypoint machine remove" and "waypoint machine replace" includ
 		Examples: `waypoint runner remove n3`,
 		Flags:    f,
 		Signals:  true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			host, err := cli.OneArg(args, "host of the lost machine")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("host of the lost machine", func(ctx context.Context, env *cli.Env, host string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				manager, err := swarmManager(ctx, cc, host)
 				if err != nil {
@@ -49,7 +45,7 @@ the swarm again. "waypoint machine remove" and "waypoint machine replace" includ
 				}
 				return runOnCluster(ctx, env, cc, spec, conn.JSON)
 			})
-		},
+		}),
 	}
 }
 

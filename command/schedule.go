@@ -102,23 +102,15 @@ type scheduleFunc func(ctx context.Context, env *cli.Env, s namedSchedule) error
 // the name of a schedule.
 func withSchedule(f *cli.Flags, conn *cli.Connection, fn scheduleFunc) cli.RunFunc {
 	scope := cli.ScopeFlags(f, "the `app`; default: the one that has the schedule", cli.DefaultWorkspaceUsage)
-	return func(ctx context.Context, env *cli.Env, args []string) error {
-		name, err := cli.OneArg(args, "name of the schedule")
-		if err != nil {
-			return err
-		}
-		sel, err := scope.Select(env)
-		if err != nil {
-			return err
-		}
-		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return cli.WithOneArg("name of the schedule", func(ctx context.Context, env *cli.Env, name string) error {
+		return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 			app, err := appOfSchedule(ctx, cc, sel, name)
 			if err != nil {
 				return err
 			}
 			return fn(ctx, env, namedSchedule{api: schedulepb.NewScheduleServiceClient(cc), app: app, name: name})
 		})
-	}
+	})
 }
 
 // appOfSchedule returns the app that has a schedule with this name. If no app has one, it returns the selected app or

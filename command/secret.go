@@ -39,11 +39,7 @@ func withSecrets(
 		if err := check(args); err != nil {
 			return err
 		}
-		sel, err := scope.Select(env)
-		if err != nil {
-			return err
-		}
-		return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 			err := run(ctx, workspaceSecrets{projectpb.NewProjectServiceClient(cc), sel, env, conn}, args)
 			if errs.Is(err, errs.Unimplemented) {
 				return errs.New(errs.Unimplemented,

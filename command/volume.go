@@ -65,16 +65,8 @@ repository is printed to standard error.`,
 		Examples: `waypoint volume password uploads >uploads.password`,
 		Flags:    f,
 		Complete: f.FromCluster(volumeNames),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "name of the volume")
-			if err != nil {
-				return err
-			}
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		Run: cli.WithOneArg("name of the volume", func(ctx context.Context, env *cli.Env, name string) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				request := &volumepb.GetPasswordRequest{Project: sel.Project, Workspace: sel.Workspace, Name: name}
 				reply, err := volumepb.NewVolumeServiceClient(cc).GetPassword(ctx, request)
 				if err != nil {
@@ -85,7 +77,7 @@ repository is printed to standard error.`,
 					return output.Linef("%s", reply.GetPassword())(w)
 				})
 			})
-		},
+		}),
 	}
 }
 

@@ -151,11 +151,7 @@ type volumeFunc func(context.Context, *volumeJobs, *volumepb.Volume) error
 
 // withVolumes calls fn for each of the named volumes. Without names, it calls fn for all volumes whose backups are on.
 func withVolumes(ctx context.Context, env *cli.Env, opts *jobFlags, names []string, fn volumeFunc) error {
-	sel, err := opts.scope.Select(env)
-	if err != nil {
-		return err
-	}
-	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+	return opts.conn.RunIn(ctx, env, opts.scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 		reply, err := volumepb.NewVolumeServiceClient(cc).List(ctx, &volumepb.ListRequest{App: sel.Ref()})
 		if err != nil {
 			return fmt.Errorf("list volumes: %w", err)

@@ -36,11 +36,7 @@ SNAPSHOT is an ID from "waypoint volume snapshots", or a value of the column BEF
 			if len(args) < 2 {
 				return cli.Usagef("give the name of the volume, and at least one of its snapshots")
 			}
-			sel, err := scope.Select(env)
-			if err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				all, err := listVolumes(ctx, cc, sel.Ref())
 				if err != nil {
 					return err

@@ -33,3 +33,14 @@ type Command struct {
 
 // RunFunc runs a command with the arguments that are not flags.
 type RunFunc func(ctx context.Context, env *Env, args []string) error
+
+// WithOneArg returns the RunFunc of a command that takes exactly one argument, which errors call by the name in what.
+func WithOneArg(what string, run func(ctx context.Context, env *Env, arg string) error) RunFunc {
+	return func(ctx context.Context, env *Env, args []string) error {
+		arg, err := OneArg(args, what)
+		if err != nil {
+			return err
+		}
+		return run(ctx, env, arg)
+	}
+}

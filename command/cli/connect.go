@@ -210,6 +210,17 @@ func (c *Connection) Run(ctx context.Context, env *Env, fn func(ctx context.Cont
 	return err
 }
 
+// RunIn is like Run, for a command that needs a project. It first resolves the scope with Scope.Select.
+func (c *Connection) RunIn(
+	ctx context.Context, env *Env, scope *Scope, fn func(context.Context, Conn, *Selection) error,
+) error {
+	sel, err := scope.Select(env)
+	if err != nil {
+		return err
+	}
+	return c.Run(ctx, env, func(ctx context.Context, cc Conn) error { return fn(ctx, cc, sel) })
+}
+
 func (c *Connection) callContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if c.stale {
 		ctx = client.WithStale(ctx)

@@ -109,6 +109,15 @@ func (s *Scope) Select(env *Env) (*Selection, error) {
 	return sel, nil
 }
 
+// SelectApp resolves the scope for a command that works on a single app, as Selection.OneApp does.
+func (s *Scope) SelectApp(env *Env) (*apppb.Ref, error) {
+	sel, err := s.Select(env)
+	if err != nil {
+		return nil, err
+	}
+	return sel.OneApp()
+}
+
 // Filter resolves the scope for a list: outside a project's directory it matches
 // all projects.
 func (s *Scope) Filter(env *Env) (*apppb.Ref, error) {

@@ -38,11 +38,7 @@ to 10 minutes.`,
 			waypoint machine drain -force b`,
 		Flags:    f,
 		Complete: completeMachines(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(ctx context.Context, env *cli.Env, name string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				s := newDrainSession(env, conn, cc)
 				req := &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_MANUAL, Force: force}
@@ -52,7 +48,7 @@ to 10 minutes.`,
 				return s.finish(ctx, name, fmt.Sprintf("Machine %s is drained, and can be switched off. "+
 					`"waypoint machine resume %[1]s" gives it its work back.`, name))
 			})
-		},
+		}),
 	}
 }
 

@@ -32,15 +32,11 @@ machine that is off can be removed too. To put another one in its place, use "wa
 		Examples: `waypoint machine remove d`,
 		Flags:    f,
 		Complete: completeMachines(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(ctx context.Context, env *cli.Env, name string) error {
 			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
 				return procedure.Remove(ctx, s, name, force)
 			})
-		},
+		}),
 	}
 }
 
@@ -107,14 +103,10 @@ undone: the lost machines must stay off. Afterward, add new ones with "waypoint 
 ` + lifecycleHelp,
 		Examples: `waypoint machine recover root@a`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			destination, err := cli.OneArg(args, "DESTINATION")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("DESTINATION", func(ctx context.Context, env *cli.Env, destination string) error {
 			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
 				return procedure.Recover(ctx, s, destination)
 			})
-		},
+		}),
 	}
 }

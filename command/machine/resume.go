@@ -23,11 +23,7 @@ The cluster does the work, and goes on if the command is interrupted. Without -t
 		Examples: "waypoint machine resume b",
 		Flags:    f,
 		Complete: completeMachines(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(ctx context.Context, env *cli.Env, name string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				s := newDrainSession(env, conn, cc)
 				ctx, cancel := s.phase(ctx)
@@ -37,6 +33,6 @@ The cluster does the work, and goes on if the command is interrupted. Without -t
 				}
 				return s.finish(ctx, name, fmt.Sprintf("Machine %s is in service.", name))
 			})
-		},
+		}),
 	}
 }

@@ -243,11 +243,7 @@ func BackupPasswordCommand() *cli.Command {
 needs only the recovery file.`,
 		Examples: `waypoint backup password s3://acme/waypoint/FOLDER/databases/shop/default/db-ID`,
 		Flags:    f,
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			location, err := cli.OneArg(args, "repository")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("repository", func(_ context.Context, env *cli.Env, location string) error {
 			file, err := recovery.Read(env.Path(path))
 			if err != nil {
 				return err
@@ -260,6 +256,6 @@ needs only the recovery file.`,
 			}
 			_, err = fmt.Fprintln(env.Stdout, bucket.Password(file.Secrets, place))
 			return err
-		},
+		}),
 	}
 }

@@ -74,11 +74,7 @@ func CertificateDeleteCommand() *cli.Command {
 		Args:     "NAME",
 		Examples: `waypoint operator certificate delete shop.example.com`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			name, err := cli.OneArg(args, "NAME")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME", func(ctx context.Context, env *cli.Env, name string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				request := &hostnamepb.DeleteCertificateRequest{Name: name}
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).DeleteCertificate(ctx, request)
@@ -87,7 +83,7 @@ func CertificateDeleteCommand() *cli.Command {
 				}
 				return conn.Show(env, reply, output.Linef("Deleted the certificate for %s.", name))
 			})
-		},
+		}),
 	}
 }
 

@@ -157,11 +157,7 @@ the snapshots: together they are the whole cluster.`,
 		Examples: `waypoint operator keyring export -data-dir=/var/lib/waypoint root.keyring`,
 		Flags:    f.Flags,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(_ context.Context, env *cli.Env, path string) error {
 			dir, err := f.dir(env)
 			if err != nil {
 				return err
@@ -172,7 +168,7 @@ the snapshots: together they are the whole cluster.`,
 			_, err = fmt.Fprintf(env.Stdout,
 				"Saved the root keyring to %s. Keep it secret, and in another place than the snapshots.\n", path)
 			return err
-		},
+		}),
 	}
 }
 
@@ -188,11 +184,7 @@ do not have. The key in use stays.`,
 		Examples: `waypoint operator keyring import -data-dir=/var/lib/waypoint root.keyring`,
 		Flags:    f.Flags,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(ctx context.Context, env *cli.Env, path string) error {
 			keyring, err := textfile.ReadFile(env.Path(path), cli.MaxInput)
 			if err != nil {
 				return fmt.Errorf("read the keyring: %w", err)
@@ -202,6 +194,6 @@ do not have. The key in use stays.`,
 				return fmt.Errorf("import %s: %w", path, err)
 			}
 			return f.show(env, reply)
-		},
+		}),
 	}
 }

@@ -45,11 +45,7 @@ func RaftRemovePeerCommand() *cli.Command {
 			waypoint operator raft remove-peer n3 -compromised`,
 		Flags:    f,
 		Complete: f.FromCluster(memberNames),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			node, err := cli.OneArg(args, "NAME or ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME or ID", func(ctx context.Context, env *cli.Env, node string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				name, id := resolveMember(ctx, cc, node)
 				request.Node = id
@@ -77,7 +73,7 @@ func RaftRemovePeerCommand() *cli.Command {
 					return err
 				})
 			})
-		},
+		}),
 	}
 }
 

@@ -41,11 +41,7 @@ func SnapshotSaveCommand() *cli.Command {
 		Examples: `waypoint operator snapshot save waypoint.snapshot`,
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(ctx context.Context, env *cli.Env, path string) error {
 			path = env.Path(path)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				var saved savedArchive
@@ -63,7 +59,7 @@ func SnapshotSaveCommand() *cli.Command {
 					saved.about.GetClusterId(), path, amount.Bytes(saved.size), saved.about.GetIndex())
 				return conn.Show(env, saved.about, message)
 			})
-		},
+		}),
 	}
 }
 
@@ -118,11 +114,7 @@ func SnapshotInspectCommand() *cli.Command {
 		Examples: `waypoint operator snapshot inspect waypoint.snapshot`,
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(_ context.Context, env *cli.Env, path string) error {
 			file, err := os.Open(env.Path(path))
 			if err != nil {
 				return errs.New(errs.Invalid, "inspect snapshot: %w", err)
@@ -136,7 +128,7 @@ func SnapshotInspectCommand() *cli.Command {
 				return output.Message(env.Stdout, saved.about)
 			}
 			return showArchive(output.Escaping(env.Stdout), saved)
-		},
+		}),
 	}
 }
 
@@ -182,11 +174,7 @@ func SnapshotVerifyCommand() *cli.Command {
 		Examples: `waypoint operator snapshot verify -keyring=root.keyring waypoint.snapshot`,
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(_ context.Context, env *cli.Env, path string) error {
 			if keyring != "" {
 				keyring = env.Path(keyring)
 			}
@@ -214,6 +202,6 @@ func SnapshotVerifyCommand() *cli.Command {
 				_, err = fmt.Fprintln(env.Stdout, "The keyring opens its secrets.")
 			}
 			return err
-		},
+		}),
 	}
 }

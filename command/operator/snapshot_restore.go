@@ -41,11 +41,7 @@ func SnapshotRestoreCommand() *cli.Command {
 		Examples: `waypoint operator snapshot restore waypoint.snapshot`,
 		Flags:    f,
 		Predict:  complete.PredictFiles("*"),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			path, err := cli.OneArg(args, "FILE")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("FILE", func(ctx context.Context, env *cli.Env, path string) error {
 			file, err := os.Open(env.Path(path))
 			if err != nil {
 				return errs.New(errs.Invalid, "restore snapshot: %w", err)
@@ -57,7 +53,7 @@ func SnapshotRestoreCommand() *cli.Command {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				return restoreSnapshot(ctx, env, conn, clusterpb.NewClusterClient(cc), file, approval)
 			})
-		},
+		}),
 	}
 }
 

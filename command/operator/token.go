@@ -250,11 +250,7 @@ func TokenRevokeCommand() *cli.Command {
 		Help:     `This disconnects everything that uses the token. You cannot undo it.`,
 		Examples: `waypoint token revoke 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			id, err := cli.OneArg(args, "token ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("token ID", func(ctx context.Context, env *cli.Env, id string) error {
 			if strings.HasPrefix(id, "wp1_") {
 				return cli.Usagef("that is the token itself; pass its ID from \"waypoint token list\"")
 			}
@@ -265,6 +261,6 @@ func TokenRevokeCommand() *cli.Command {
 				}
 				return conn.Show(env, reply, output.Linef("Revoked token %s.", id))
 			})
-		},
+		}),
 	}
 }

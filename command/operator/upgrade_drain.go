@@ -58,11 +58,7 @@ func UpgradeDrainCommand() *cli.Command {
 			waypoint operator upgrade drain -cancel n3`,
 		Flags:    f,
 		Complete: f.FromCluster(memberNames),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			node, err := cli.OneArg(args, "NAME or ID")
-			if err != nil {
-				return err
-			}
+		Run: cli.WithOneArg("NAME or ID", func(ctx context.Context, env *cli.Env, node string) error {
 			conn.Timeout = cmp.Or(conn.Timeout, nodeDrainTimeout)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := clusterpb.NewClusterClient(cc)
@@ -79,7 +75,7 @@ func UpgradeDrainCommand() *cli.Command {
 					return err
 				})
 			})
-		},
+		}),
 	}
 }
 
