@@ -17,8 +17,7 @@ func LogStores() []string { return raftstore.Kinds() }
 // never be restored from a copy, which would lack votes and entries that the
 // cluster counts on.
 func refusedLog(dir *datadir.Dir, err error) error {
-	var other *raftstore.OtherKindError
-	if errors.As(err, &other) {
+	if other, ok := errors.AsType[*raftstore.OtherKindError](err); ok {
 		return errs.New(errs.Conflict, "data directory %s: %w; "+
 			"leave -log-store out, or move the log with this node stopped: "+
 			"waypoint server migrate-log -data-dir=%s -to=%s", dir.Path(), err, dir.Path(), other.Asked)

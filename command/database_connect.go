@@ -140,8 +140,7 @@ func runClient(
 	cmd.Stdout = env.Stdout
 	cmd.Stderr = env.Stderr
 	err = cmd.Run()
-	var exited *exec.ExitError
-	if errors.As(err, &exited) {
+	if exited, ok := errors.AsType[*exec.ExitError](err); ok {
 		return cli.ExitCode(max(exited.ExitCode(), cli.ExitFailure))
 	}
 	return err

@@ -92,8 +92,7 @@ func exportDatabase(
 	sessionEnv.Stdout = io.MultiWriter(to, progress)
 	sessionEnv.Stderr = output.Escaping(env.Stderr) // Messages can have names that apps have chosen.
 	err = runExec(ctx, &sessionEnv, cc, open)
-	var code cli.ExitCode
-	if errors.As(err, &code) {
+	if code, ok := errors.AsType[cli.ExitCode](err); ok {
 		return 0, errs.New(errs.Conflict, "the export on the primary exited with code %d", int(code))
 	}
 	if err != nil {

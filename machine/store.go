@@ -91,8 +91,7 @@ func (s *store) write(name string, marshal func() ([]byte, error)) error {
 		err = atomicfile.Write(s.path(name), data, 0o600)
 	}
 	// The name of the temporary file differs each time, and would make each failure look like a new problem.
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pathErr.Err
 	}
 	if err != nil {

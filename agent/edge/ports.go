@@ -71,7 +71,7 @@ func NewPorts(e *Edge, cfg PortsConfig) *Ports {
 // last connection has ended.
 func (p *Ports) Run(ctx context.Context) error {
 	defer close(p.ended)
-	for ctx.Err() == nil && !isClosed(p.leaving) {
+	for ctx.Err() == nil && !task.IsClosed(p.leaving) {
 		changed := state.NewWatchSet()
 		changed.Also(p.leaving)
 		timeout := state.NoTimeout
@@ -94,15 +94,6 @@ func (p *Ports) Shutdown(ctx context.Context) {
 	select {
 	case <-p.ended:
 	case <-ctx.Done():
-	}
-}
-
-func isClosed(signal <-chan struct{}) bool {
-	select {
-	case <-signal:
-		return true
-	default:
-		return false
 	}
 }
 

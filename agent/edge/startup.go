@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"waypoint/internal/task"
 )
 
 // startup holds clients while a node that has started catches up. Until then its state can lack any host, release,
@@ -18,7 +20,7 @@ type startup struct {
 }
 
 // over reports whether the node has caught up.
-func (s *startup) over() bool { return s.caughtUp == nil || isClosed(s.caughtUp) }
+func (s *startup) over() bool { return s.caughtUp == nil || task.IsClosed(s.caughtUp) }
 
 // await returns when the node has caught up, the deadline has passed, or ctx has ended.
 func (s *startup) await(ctx context.Context, deadline time.Time) {

@@ -91,8 +91,7 @@ type agentReader struct {
 
 // fail records an error that concerns a whole file.
 func (r *agentReader) fail(path string, err error) {
-	var pathErr *os.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 		err = pathErr.Err // The position of the mistake already has the path.
 	}
 	r.mistakes = append(r.mistakes, hclfile.Mistake{Position: hclfile.Position{File: path}, Message: err.Error()})

@@ -118,8 +118,7 @@ func get(ctx context.Context, u *url.URL) ([]byte, error) {
 	}
 	client := &http.Client{CheckRedirect: checkRedirect}
 	response, err := client.Do(request)
-	var withURL *url.Error
-	if errors.As(err, &withURL) {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
 		return nil, errs.New(errs.Unavailable, "%w", withURL.Err)
 	}
 	if err != nil {

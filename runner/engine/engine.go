@@ -74,8 +74,7 @@ func unreachable(ctx context.Context, host string, err error) error {
 	case errors.Is(dialErr, fs.ErrNotExist):
 		remedy = "install Docker (https://docs.docker.com/engine/install/), " + remedy
 	}
-	var errno syscall.Errno
-	if errors.As(dialErr, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](dialErr); ok {
 		err = errno // The message has the path already.
 	}
 	return errs.New(errs.Unavailable, "cannot connect to the Docker engine at %s: %w; %s",

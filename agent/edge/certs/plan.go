@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/hostnamepb"
 	"waypoint/fsm/state"
+	"waypoint/internal/clock"
 )
 
 // These divisors name points in a certificate's life: with the divisor 3, a third of its lifetime is left.
@@ -144,15 +145,15 @@ func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.T
 		orderAt = p.renewal(own)
 	}
 	if !p.retryNow[name] {
-		orderAt = later(orderAt, own.GetRetryAt().AsTime())
+		orderAt = clock.Later(orderAt, own.GetRetryAt().AsTime())
 	}
 
-	askAt := later(p.renewals[name].askAt, now)
+	askAt := clock.Later(p.renewals[name].askAt, now)
 	servesOwn := own != nil && serving == own
 	serverMayKnow := servesOwn && (own.GetAcmeDirectory() == "" || fromCurrentServer(tx, own))
 	// RFC 9773 forbids questions about a certificate that has expired.
 	validWhenAsked := askAt.Before(own.GetNotAfter().AsTime())
-	if serverMayKnow && validWhenAsked && !askAt.After(later(orderAt, now)) {
+	if serverMayKnow && validWhenAsked && !askAt.After(clock.Later(orderAt, now)) {
 		return askRenewal, askAt
 	}
 	return orderCertificate, orderAt
@@ -166,7 +167,7 @@ func (p *planner) renewal(c *hostnamepb.Certificate) time.Time {
 	}
 	// After a failure the row is younger than its certificate, so the row's age says nothing.
 	if c.GetFailures() == 0 {
-		at = later(at, c.GetCreatedAt().AsTime().Add(minAge))
+		at = clock.Later(at, c.GetCreatedAt().AsTime().Add(minAge))
 	}
 	if latest := whenLeft(c, latestLeft); latest.Before(at) {
 		return latest
@@ -179,13 +180,6 @@ func whenLeft(c *hostnamepb.Certificate, divisor time.Duration) time.Time {
 	end := c.GetNotAfter().AsTime()
 	lifetime := end.Sub(c.GetNotBefore().AsTime())
 	return end.Add(-lifetime / divisor)
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // allChallenges reports whether all nodes answer other challenges than HTTP-01. Release 0.3 may

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/internal/clock"
 	"waypoint/rpc/rpctest"
 )
 
@@ -80,7 +81,7 @@ func TestWhatIsDoneWhenForAHost(t *testing.T) {
 		}
 		s := planner{renewals: map[string]renewalInfo{host: c.info}}
 		got, at := s.plan(f.Store.Read(), host, now)
-		if in := later(at, now).Sub(now).Truncate(10 * time.Minute); got != c.want || in != c.in {
+		if in := clock.Later(at, now).Sub(now).Truncate(10 * time.Minute); got != c.want || in != c.in {
 			t.Errorf("%s: action %d in %v, want %d in %v", name, got, in, c.want, c.in)
 		}
 	}

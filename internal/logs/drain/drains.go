@@ -229,10 +229,8 @@ func (d *Drains) Flush(ctx context.Context) {
 	}
 	d.queue.Wait(ctx)
 	sending := func(s *clusterpb.LogDrainStatus) bool { return s.GetWaitingLines() > 0 && s.GetError() == "" }
-	for poll := time.Tick(batchPause / 10); slices.ContainsFunc(d.Status(), sending); {
-		select {
-		case <-poll:
-		case <-ctx.Done():
+	for range pace.Attempts(ctx, batchPause/10) {
+		if !slices.ContainsFunc(d.Status(), sending) {
 			return
 		}
 	}
