@@ -17,7 +17,9 @@ func TestOnlyExpiredVolumesArePruned(t *testing.T) {
 		dockerd.Docker(t, "volume", "create", "--label="+label, name)
 		t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "--force", name) })
 	}
-	expiresIn := func(d time.Duration) string { return engine.LabelExpires + "=" + time.Now().Add(d).Format(time.RFC3339) }
+	expiresIn := func(d time.Duration) string {
+		return engine.LabelExpires + "=" + time.Now().Add(d).Format(time.RFC3339)
+	}
 	create("expiry-past", expiresIn(-time.Minute))
 	create("expiry-future", expiresIn(time.Hour))
 	create("expiry-unreadable", engine.LabelExpires+"=soon")
