@@ -250,7 +250,6 @@ func manyMethods() map[string]string {
 
 		"fsm/state/handover.World": "each decision about a volume reads the same world; few of the methods are exported",
 		"runner.appPipeline":       "most of them it embeds from its job, which all stages share",
-		"runner.backupStage":       "most of them it embeds from its job, which all stages share",
 		"runner.buildStage":        "most of them it embeds from its job, which all stages share",
 		"runner.deployment":        "most of them it embeds from its job, which all stages share",
 		"runner.releaseStage":      "most of them it embeds from its job, which all stages share",
