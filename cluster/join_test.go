@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -122,7 +123,9 @@ func TestAnInterruptedJoinContinuesAsTheSameNode(t *testing.T) {
 	a := first(t, "a")
 	text, cfg := a.joinToken(0), config(t, "b")
 	a.lose.Store(true)
-	if err := Join(t.Context(), cfg, text); err == nil {
+	interrupted, cancel := context.WithTimeout(t.Context(), 5*time.Second) // The join would repeat for a minute.
+	defer cancel()
+	if err := Join(interrupted, cfg, text); err == nil {
 		t.Fatal("joined without an answer")
 	}
 	if _, err := Open(t.Context(), withState(cfg)); !errs.Is(err, errs.Conflict) {

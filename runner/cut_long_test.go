@@ -4,8 +4,9 @@ package runner_test
 
 import "testing"
 
-func TestAnAtomicUpdateIsWholeWhicheverReadFails(t *testing.T) {
-	cutUpdates(t, []failure{{ofRead: true}})
-}
+// otherFailures lacks a death before a step's effect, because that is one after the effect of the step before.
+func otherFailures() []failure { return []failure{{afterEffect: true}, {ofRead: true}} }
 
-func TestADestroyEndsWhicheverReadFails(t *testing.T) { cutDestroys(t, []failure{{ofRead: true}}) }
+func TestAnAtomicUpdateIsWholeAfterOtherFailures(t *testing.T) { cutUpdates(t, otherFailures()) }
+
+func TestADestroyEndsAfterOtherFailures(t *testing.T) { cutDestroys(t, otherFailures()) }

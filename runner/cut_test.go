@@ -32,10 +32,8 @@ type failure struct {
 	isFatal     bool // all further steps of the job fail too, as if its runner had died
 }
 
-// failuresOfWrites lacks a death before a step's effect, because that is one after the effect of the step before.
-func failuresOfWrites() []failure {
-	return []failure{{}, {afterEffect: true}, {afterEffect: true, isFatal: true}}
-}
+// usualFailures leaves the other kinds to the long tests.
+func usualFailures() []failure { return []failure{{}, {afterEffect: true, isFatal: true}} }
 
 // cut lets one step of a job fail.
 type cut struct {
@@ -155,7 +153,7 @@ func (j *journal) upSpec() *jobpb.Spec {
 
 func TestAnAtomicUpdateIsWholeWhereverItIsCut(t *testing.T) {
 	t.Parallel()
-	cutUpdates(t, failuresOfWrites())
+	cutUpdates(t, usualFailures())
 }
 
 // retainedVersions is how many versions that do not serve an update keeps: at most one of each app.
@@ -198,7 +196,7 @@ func cutUpdates(t *testing.T, failures []failure) {
 	})
 }
 
-func TestADestroyEndsWhereverItIsCut(t *testing.T) { cutDestroys(t, failuresOfWrites()) }
+func TestADestroyEndsWhereverItIsCut(t *testing.T) { cutDestroys(t, usualFailures()) }
 
 // cutDestroys makes a workspace and destroys it, with another cut each time.
 func cutDestroys(t *testing.T, failures []failure) {

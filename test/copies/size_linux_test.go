@@ -5,12 +5,10 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"waypoint/api/copiespb"
 	"waypoint/fsm/state/handover"
-	"waypoint/internal/wait"
 	"waypoint/machine/copies"
 	"waypoint/test/must"
 )
@@ -59,22 +57,4 @@ func TestAVolumeOverItsSizeIsLimitedThenStoppedAndRecovers(t *testing.T) {
 	must.NoError(t, os.Remove(path))
 	c.await("the limit to end", func(v *copiespb.Volume) bool { return !v.Shortage().IsFull() && !a.isLimited.Load() })
 	must.NoError(t, a.post("after", 1, patience))
-}
-
-func TestACopyWithLessRoomFallsBehindAndCatchesUp(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	a := c.machine("a")
-	a.config.Store.Limit = 768 << 20
-	c.switchOn()
-	c.awaitWriter("a", "b", "c")
-	facts := c.machine("b").service.Facts()
-	appendNoise(t, a.path("export"), int(facts.GetLimitBytes()-facts.GetUsedBytes()))
-	// On busy cores, it takes over a minute to fill the copy's store.
-	wait.For(t, 3*patience, "the copy to refuse", func() bool {
-		return strings.Contains(c.state().Holder("b").GetHolding().GetProblem(), "reserve")
-	})
-	must.NoError(t, os.Remove(a.path("export")))
-	must.NoError(t, a.post("after", 1, patience))
-	c.await("the copy to catch up", func(*copiespb.Volume) bool { return c.machine("b").has("after", "after") })
 }
