@@ -213,7 +213,13 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 	if got := w.Cluster.Request(copiesService + "Restore").(*copiespb.RestoreRequest); got.GetSnapshotId() != "S1" {
 		t.Errorf("sent %v", got)
 	}
-	w.Fails(cli.ExitFailure, "may not have the snapshot's files", "volume", "restore", "-before=S2", "-auto-approve", "uploads")
+	code, _, said := w.Run("volume", "restore", "-before=S2", "-auto-approve", "uploads")
+	if !strings.HasPrefix(said, "Volume uploads goes back to its files of ") {
+		t.Errorf("an approved restore does not say what it drops: %q", said)
+	}
+	if code != cli.ExitFailure || !strings.Contains(said, "may not have the snapshot's files") {
+		t.Errorf("a restore that has lost its writer exits with %d, and says %q", code, said)
+	}
 }
 
 func TestSnapshotsAreCompleted(t *testing.T) {

@@ -121,7 +121,7 @@ or web/v12. Its apps restart in their present versions. Its present files become
 				workspace := &apppb.Ref{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
 				warnOfChangedSecrets(ctx, env, jobs.cc, workspace, prepare.SavedAt(v, until))
 				effect := prepare.DescribeRestore(v, spec.GetTarget().GetHost(), until, env.Now())
-				if err := approve.Confirm(env, output.Escape(effect+" Restore it?")); err != nil {
+				if err := approve.ConfirmEffect(env, output.Escape(effect), "Restore it?"); err != nil {
 					return err
 				}
 				return jobs.run(ctx, spec)

@@ -226,7 +226,7 @@ func (h *handovers) qualify(names []string, before string) string {
 func (h *handovers) restore(ctx context.Context, names []string, before string, approve *cli.Approval) error {
 	var volumes []*copiespb.Volume
 	var requests []*copiespb.RestoreRequest
-	var question strings.Builder
+	var effect strings.Builder
 	var first *copiespb.Snapshot
 	before = h.qualify(names, before)
 	for _, name := range names {
@@ -246,15 +246,15 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 		requests = append(requests, &copiespb.RestoreRequest{
 			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: name, SnapshotId: snapshot.GetId(),
 		})
-		question.WriteString(describeRestore(v, snapshot, h.env.Now()))
+		effect.WriteString(describeRestore(v, snapshot, h.env.Now()))
 		warnOfChangedSecrets(ctx, h.env, h.cc, h.sel.Ref(), snapshot.GetCreatedAt().AsTime())
 	}
 	apps, err := h.appsMounting(ctx, volumes)
 	if err != nil {
 		return err
 	}
-	question.WriteString(describeRestarts(apps) + "The present files are kept as a snapshot. Restore?")
-	if err := approve.Confirm(h.env, output.Escape(question.String())); err != nil {
+	effect.WriteString(describeRestarts(apps) + "The present files are kept as a snapshot.")
+	if err := approve.ConfirmEffect(h.env, output.Escape(effect.String()), "Restore?"); err != nil {
 		return err
 	}
 	for i, request := range requests {

@@ -39,3 +39,12 @@ func (a *Approval) Confirm(env *Env, question string) error {
 	fmt.Fprintln(env.Stderr, "Canceled.")
 	return ExitCode(ExitFailure)
 }
+
+// ConfirmEffect is like Confirm, for a question that follows a description of what the command drops. It prints that
+// description also if the approval was given beforehand.
+func (a *Approval) ConfirmEffect(env *Env, effect, question string) error {
+	if a.Given {
+		fmt.Fprintln(env.Stderr, effect)
+	}
+	return a.Confirm(env, effect+" "+question)
+}

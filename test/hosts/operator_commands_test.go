@@ -123,7 +123,9 @@ func (a *action) isReverted() bool { return a.err != nil && claimsRevert(a.outpu
 
 // deploys returns a function that runs "waypoint up" for some files, in a folder of the action's own.
 func (a *action) deploys(files map[string]string, flags ...string) func() error {
-	dir := writeProject(a.Lab, fmt.Sprint("guestbook-", a.slot), files)
+	folder := fmt.Sprint("guestbook-", a.slot)
+	writeProject(a.Lab, folder, filesOf(a.Lab, filepath.Join(a.Home(), "guestbook"))) // with the lab's variables
+	dir := writeProject(a.Lab, folder, files)
 	return func() error { return a.call(append([]string{"up", "-p=" + dir}, flags...)...) }
 }
 
