@@ -19,7 +19,7 @@ type outbox struct {
 	restart *entrypointpb.Down
 	sleep   *entrypointpb.Down
 	pong    bool
-	ready   bool // the instance was offered its configuration, so commands may run in it
+	ready   bool // the instance was offered its configuration, so it may run commands and restart
 }
 
 // push queues a message and returns false if too many are waiting.
@@ -64,7 +64,7 @@ func (o *outbox) next() (message *entrypointpb.Down) {
 		if len(o.queue) == 0 {
 			o.queue = nil
 		}
-	case o.restart != nil:
+	case o.restart != nil && o.ready:
 		message, o.restart = o.restart, nil
 	case o.pong:
 		o.pong = false
