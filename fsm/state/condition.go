@@ -27,7 +27,7 @@ func WorkspaceOf(row interface {
 // Condition is a state of a workspace that restricts what may happen in it. Several can apply at once.
 type Condition int
 
-// The conditions are the columns of the table of verdicts.
+// The conditions are the columns of the table of decisions.
 const (
 	Restoring   Condition = iota // A restore has not brought back all data.
 	Redeploying                  // A restore has brought back the data, but not all apps.
@@ -42,7 +42,7 @@ const (
 // Action is something that a condition may delay or refuse.
 type Action int
 
-// The actions are the rows of the table of verdicts. ActionOfJob says which jobs belong to the first ones.
+// The actions are the rows of the table of decisions. ActionOfJob says which jobs belong to the first ones.
 const (
 	ActionRead             Action = iota // a job that runs beside others, and changes no data
 	ActionUpload                         // a job that writes files to a volume
@@ -65,20 +65,20 @@ const (
 	actionCount
 )
 
-// verdict is a cell of the table. Its zero value means that nobody has decided.
-type verdict int
+// decision is a cell of the table. Its zero value means that nobody has decided.
+type decision int
 
 const (
-	allowed verdict = iota + 1
+	allowed decision = iota + 1
 	delayed
 	refused
 )
 
-// verdicts is the table of conditions. The state machine decides by it, so a changed cell needs a new node version.
+// decisions is the table of conditions. The state machine decides by it, so a changed cell needs a new node version.
 //
 // Imports copy their data with uploads, and their trials are forks. Deployments are queued in an unfinished fork
 // because a preview queues both of its jobs at once.
-var verdicts = [actionCount][conditionCount]verdict{
+var decisions = [actionCount][conditionCount]decision{
 	//                       restore  redeploy fork     import   update   test     trial
 	ActionRead:             {allowed, allowed, allowed, allowed, allowed, refused, allowed},
 	ActionUpload:           {delayed, allowed, delayed, allowed, delayed, refused, allowed},
@@ -100,8 +100,8 @@ var verdicts = [actionCount][conditionCount]verdict{
 	ActionDrain:            {delayed, delayed, delayed, delayed, delayed, allowed, allowed},
 }
 
-// verdictsBefore7 has the cells that differ while some server may have release 0.4.
-var verdictsBefore7 = [actionCount][conditionCount]verdict{
+// decisionsBefore7 has the cells that differ while some server may have release 0.4.
+var decisionsBefore7 = [actionCount][conditionCount]decision{
 	ActionUpload:        {Restoring: refused, Forking: allowed, Updating: allowed},
 	ActionBackUp:        {Importing: allowed, InTrial: allowed},
 	ActionRestore:       {Importing: allowed},
@@ -175,11 +175,11 @@ func (tx *Tx) Obstacle(ref WorkspaceRef, action Action, except ...Condition) (fo
 }
 
 func (tx *Tx) obstacles(ref WorkspaceRef, action Action) (list []*Obstacle) {
-	for condition, verdict := range verdicts[action] {
+	for condition, decision := range decisions[action] {
 		if tx.Meta().NodeVersion < 7 {
-			verdict = cmp.Or(verdictsBefore7[action][condition], verdict)
+			decision = cmp.Or(decisionsBefore7[action][condition], decision)
 		}
-		if verdict == allowed {
+		if decision == allowed {
 			continue
 		}
 		obstacle := tx.describe(ref, Condition(condition), action)
@@ -188,7 +188,7 @@ func (tx *Tx) obstacles(ref WorkspaceRef, action Action) (list []*Obstacle) {
 			continue
 		}
 		obstacle.Condition = Condition(condition)
-		obstacle.Waits = verdict == delayed && !(obstacle.Stalled && action == ActionUpload)
+		obstacle.Waits = decision == delayed && !(obstacle.Stalled && action == ActionUpload)
 		list = append(list, obstacle)
 	}
 	return list
