@@ -26,7 +26,7 @@ const (
 )
 
 // parseAt reads a time that a user has typed. A value without a time zone is in the zone of now. A time of day
-// means its latest occurrence that is not in the future, and a date means the last second of that day.
+// means its latest occurrence that is not in the future, and a date or "yesterday" means the last second of that day.
 func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if ago, err := amount.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
 		if ago < 0 {
@@ -38,37 +38,71 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	if inUTC {
 		now = now.UTC()
 	}
-	clockLayouts := map[string]precision{"15:04": toMinute, time.TimeOnly: toSecond}
-	for layout, unit := range clockLayouts {
-		clock, err := time.Parse(layout, strings.TrimLeft(bare, " "))
-		if err != nil {
-			continue
-		}
-		year, month, day := now.Date()
-		hour, minute, second := clock.Clock()
-		t := time.Date(year, month, day, hour, minute, second, clock.Nanosecond(), now.Location())
+	today := now.Format(time.DateOnly)
+	// The calendar is counted in UTC, where each day has 24 hours.
+	yesterday := time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	if clock, ok := strings.CutPrefix(strings.ToLower(bare), "yesterday"); ok {
+		bare = yesterday + clock
+	}
+	if t, unit, ok := parseLocal(today+" "+bare, now); ok {
 		if t.After(now) {
-			t = t.AddDate(0, 0, -1)
+			t, unit, _ = parseLocal(yesterday+" "+bare, now)
 		}
 		return t, unit, nil
 	}
 	if day, err := time.Parse(time.DateOnly, bare); err == nil {
-		return time.Date(day.Year(), day.Month(), day.Day(), 23, 59, 59, 0, now.Location()), toDay, nil
+		t, _ := localMoment(day.Add(24*time.Hour-time.Second), now)
+		return t, toDay, nil
 	}
-	fullLayouts := map[string]precision{
-		"2006-01-02 15:04":       toMinute,
-		time.DateTime:            toSecond,
-		time.DateTime + "Z07:00": toSecond,
-		time.DateTime + "Z07":    toSecond,
+	bare = strings.Replace(bare, "T", " ", 1)
+	if t, unit, ok := parseLocal(bare, now); ok {
+		return t, unit, nil
 	}
-	for layout, unit := range fullLayouts {
-		if t, err := time.ParseInLocation(layout, strings.Replace(bare, "T", " ", 1), now.Location()); err == nil {
-			return t, unit, nil
+	for _, layout := range []string{time.DateTime + "Z07:00", time.DateTime + "Z07"} {
+		if t, err := time.ParseInLocation(layout, bare, now.Location()); err == nil {
+			return t, toSecond, nil
 		}
 	}
-	return time.Time{}, toSecond, errs.New(errs.Invalid,
-		`%q is not a time like "10:30", "2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`,
-		text)
+	return time.Time{}, toSecond, errs.New(errs.Invalid, `%q is not a time like "10:30", "yesterday", "yesterday 18:00", `+
+		`"2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
+}
+
+// parseLocal reads a date with a time of day, in the zone of now.
+func parseLocal(text string, now time.Time) (time.Time, precision, bool) {
+	for layout, unit := range map[string]precision{"2006-01-02 15:04": toMinute, time.DateTime: toSecond} {
+		reading, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		t, wasSkipped := localMoment(reading, now)
+		if wasSkipped {
+			unit = toSecond
+		}
+		return t, unit, true
+	}
+	return time.Time{}, toSecond, false
+}
+
+// localMoment returns when the clocks in the zone of now show a reading, which is given as a time in UTC. If daylight
+// saving time repeats the reading, that is its latest occurrence up to now. If it skips the reading, that is the last
+// second before the gap, so that nothing later is restored. Package time leaves both cases open.
+func localMoment(reading, now time.Time) (t time.Time, wasSkipped bool) {
+	withOffsetOf := func(other time.Time) (time.Time, bool) {
+		_, offset := other.In(now.Location()).Zone()
+		moment := reading.Add(-time.Duration(offset) * time.Second).In(now.Location())
+		_, actual := moment.Zone()
+		return moment, actual == offset
+	}
+	before, existsBefore := withOffsetOf(reading.Add(-24 * time.Hour))
+	after, existsAfter := withOffsetOf(reading.Add(24 * time.Hour))
+	switch {
+	case existsBefore && (!existsAfter || after.After(now)):
+		return before, false
+	case existsAfter:
+		return after, false
+	}
+	change, _ := before.ZoneBounds()
+	return change.Add(-time.Second), true
 }
 
 // RestoreTime returns the moment to which a database goes back. It returns the zero time, which means the newest

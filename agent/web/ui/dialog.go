@@ -87,7 +87,7 @@ func (d *dialog) warn(text string) {
 func restoreTimeField(v *view) dialogField {
 	return dialogField{
 		Name: "at", Label: "Time", Value: strings.TrimSpace(v.FormValue("at")),
-		Hint: `Such as "15m ago", "10:30" or "2026-03-01 10:30:15". Times are in UTC, where it is now ` +
+		Hint: `Such as "15m ago", "10:30", "yesterday 18:00" or "2026-03-01 10:30:15". Times are in UTC, where it is now ` +
 			v.now.UTC().Format("15:04") + ". Leave it empty for the newest state.",
 	}
 }
