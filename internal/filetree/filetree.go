@@ -44,6 +44,7 @@ type Request struct {
 	Path   string // a link at its end is followed only if the path ends with a slash
 	Depth  int    // how many levels below Path are listed
 	Owner  *Owner // replaces the owners of the files
+	Page   Page   // limits a list of one level; runners before 0.5 ignore it
 
 	// The remaining fields are set by Copy.
 
@@ -114,7 +115,7 @@ func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
 	top := source{root: root, path: name, follows: strings.HasSuffix(req.Path, "/")}
 	switch req.Action {
 	case ActionList:
-		return Stats{}, top.walk(req.Depth, func(f found) error { return f.Encode(out) })
+		return Stats{}, top.list(req.Depth, req.Page, out)
 	case actionSurvey:
 		return Stats{}, survey(root, name, req.Single, out)
 	case actionRead:
@@ -152,8 +153,23 @@ func (d Dir) remove(root *os.Root, given string) error {
 // List calls visit for a path, which it names ".", and for the files up to depth levels below it. Each directory is
 // followed by its files, sorted by name. Visit must not call the tree.
 func List(t Tree, name string, depth int, visit func(Entry) error) error {
+	return list(t, Request{Action: ActionList, Path: name, Depth: depth}, visit)
+}
+
+// ListPage is like List with the depth 1, but leaves out the files that are not on a page.
+func ListPage(t Tree, name string, page Page, visit func(Entry) error) error {
+	isOnPage := page.Filter() // An older runner sends all files.
+	return list(t, Request{Action: ActionList, Path: name, Depth: 1, Page: page}, func(e Entry) error {
+		if !isOnPage(e.Path) {
+			return nil
+		}
+		return visit(e)
+	})
+}
+
+func list(t Tree, req Request, visit func(Entry) error) error {
 	return pipe(func(w io.Writer) error {
-		_, err := t.Do(Request{Action: ActionList, Path: name, Depth: depth}, noInput(), w)
+		_, err := t.Do(req, noInput(), w)
 		return err
 	}, func(r io.Reader) error { return readEntries(r, visit) })
 }

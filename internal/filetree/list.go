@@ -64,6 +64,28 @@ func readEntries(r io.Reader, visit func(Entry) error) error {
 	}
 }
 
+// Page selects files of a directory, in the order of their names. The zero value selects all.
+type Page struct {
+	After []byte // the last name of the page before; as a string, JSON would change a name that is not UTF-8
+	Limit int    // how many files follow that name at most; 0 for no limit
+}
+
+// Filter returns a function that takes the paths of a list in their order, and reports whether each is on the page.
+// The listed directory itself is on every page.
+func (p Page) Filter() func(name string) bool {
+	count := 0
+	return func(name string) bool {
+		if name == "." {
+			return true
+		}
+		if name <= string(p.After) {
+			return false
+		}
+		count++
+		return p.Limit == 0 || count <= p.Limit
+	}
+}
+
 // source is the file or directory at which a walk begins.
 type source struct {
 	root    *os.Root
@@ -99,6 +121,20 @@ func ownerOf(info fs.FileInfo) Owner {
 	return Owner{int(stat.Uid), int(stat.Gid)}
 }
 
+// list answers ActionList. Of the files that are not on the page it reads only the names, which it must sort.
+func (s source) list(depth int, page Page, out io.Writer) error {
+	encode := func(f found) error { return f.Encode(out) }
+	if depth != 1 {
+		return s.walk(depth, encode)
+	}
+	return s.walk(0, func(top found) error {
+		if err := encode(top); err != nil || !top.Mode.IsDir() {
+			return err
+		}
+		return top.walkFiles(0, page, encode)
+	})
+}
+
 // walk visits files in the order of List. It leaves out those that are deleted meanwhile.
 func (s source) walk(depth int, visit func(found) error) error {
 	stat := s.root.Lstat
@@ -116,6 +152,11 @@ func (f found) walk(depth int, visit func(found) error) error {
 	if err := visit(f); err != nil || !f.Mode.IsDir() || depth == 0 {
 		return err
 	}
+	return f.walkFiles(depth-1, Page{}, visit)
+}
+
+// walkFiles walks the files of a directory that are on a page.
+func (f found) walkFiles(depth int, page Page, visit func(found) error) error {
 	dir, err := f.dir.OpenRoot(f.name)
 	if err != nil {
 		return named(f.Path, err)
@@ -125,10 +166,18 @@ func (f found) walk(depth int, visit func(found) error) error {
 	if err != nil {
 		return named(f.Path, err)
 	}
+	count := 0
 	for _, name := range names {
+		if name <= string(page.After) {
+			continue
+		}
+		if page.Limit > 0 && count == page.Limit {
+			break
+		}
 		child, err := describe(dir, name, path.Join(f.Path, name), dir.Lstat)
 		if err == nil {
-			err = child.walk(depth-1, visit)
+			count++
+			err = child.walk(depth, visit)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

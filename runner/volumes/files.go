@@ -236,8 +236,11 @@ func (t backupTree) Do(req filetree.Request, _ io.Reader, out io.Writer) (filetr
 		return filetree.Stats{}, errs.New(errs.Invalid, "this job only lists files")
 	}
 	return filetree.Stats{}, t.job.readCopy(t.ctx, t.toolbox, t.backup, func(ctx context.Context, repo *restic.Repository) error {
+		isOnPage := req.Page.Filter() // Restic can only read a directory as a whole.
 		return repo.List(ctx, t.backup.Snapshot, dockervolume.DataDir, name, req.Depth, func(e filetree.Entry) {
-			_ = e.Encode(out) // Serve notices a broken connection.
+			if isOnPage(e.Path) {
+				_ = e.Encode(out) // Serve notices a broken connection.
+			}
 		})
 	})
 }

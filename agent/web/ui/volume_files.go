@@ -69,14 +69,15 @@ func loadFiles(v *view) (any, error) {
 
 // list adds the entries whose names come after the given one.
 func (p *filesPage) list(tree filetree.Tree, after string) error {
-	return filetree.List(tree, p.Dir, 1, func(entry filetree.Entry) error {
+	page := filetree.Page{After: []byte(after), Limit: filesShown + 1} // One more shows whether a page follows.
+	return filetree.ListPage(tree, p.Dir, page, func(entry filetree.Entry) error {
 		switch {
 		case entry.Path == "." && !entry.Mode.IsDir():
 			return errs.New(errs.Invalid, "%s is not a directory", p.Dir)
-		case entry.Path == "." || entry.Path <= after:
+		case entry.Path == ".":
 		case len(p.Files) < filesShown:
 			p.Files = append(p.Files, p.row(entry))
-		case p.Next == "":
+		default:
 			p.Next = withQuery(p.Link("files", p.Dir), "after", p.Files[filesShown-1].Path)
 		}
 		return nil
