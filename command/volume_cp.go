@@ -31,7 +31,8 @@ func volumeCpCommand() *cli.Command {
 	t := &fileTransfer{}
 	t.addAt(f)
 	var owner string
-	f.String(&owner, "owner", "", complete.PredictAnything, "give the uploaded files to `UID:GID`, instead of keeping their owners")
+	f.String(&owner, "owner", "", complete.PredictAnything,
+		"give the uploaded files to `UID:GID`; "+`"keep" keeps the numeric owners of the source`)
 	f.Bool(&t.replaces, "replace", "replace all files of the volume by those of a directory or a tar stream")
 	approve := cli.ApprovalFlag(f)
 	t.jobFlags = newVolumeJobFlags(f)
@@ -41,10 +42,13 @@ func volumeCpCommand() *cli.Command {
 		Args:     "SOURCE TARGET",
 		Help: `One argument is VOLUME:PATH. The other is a path on this machine, or "-" for a tar stream. As with "cp -a",
 the source goes inside a target that is a directory or ends with a slash, and DIR/. stands for the files of DIR.
-Modes, times, links and numeric owners are kept; a download keeps owners only for root.
+Modes, times and links are kept. An uploaded file gets the owner of the file that it replaces, or else that of its
+directory. Where those belong to root, as in a new volume, numeric owners are kept. A download keeps owners only for
+root, and drops the setuid and setgid bits of files.
 
-Files with the same name are overwritten while the apps run, unless they have the same size and time. After a break,
-the same command continues where it has stopped. An upload to a volume with copies ends when a copy has it.
+Files with the same name are overwritten while the apps run, unless they have the same size and time. A file that an
+app has open for writing is refused. After a break, the same command continues where it has stopped. An upload to a
+volume with copies ends when a copy has it.
 
 With -replace, the files are uploaded first. Then the volume's apps stop, its present files are kept as in
 "waypoint volume restore", and the apps start with the new files.
@@ -121,10 +125,11 @@ func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err err
 	case t.isStream && downloads && (t.conn.JSON || env.Terminal.Is(env.Stdout)):
 		return cli.Usagef("the tar stream needs standard output: redirect it to a file or a program, without -json")
 	}
-	if owner != "" {
+	t.copy.Adopt, t.copy.NoSetID = t.uploads && owner == "", downloads
+	if owner != "" && owner != "keep" {
 		var uid, gid uint32
 		if _, err := fmt.Sscanf(owner+"\n", "%d:%d\n", &uid, &gid); err != nil {
-			return cli.Usagef("-owner needs two numbers, such as 33:33")
+			return cli.Usagef(`-owner needs two numbers, such as 33:33, or "keep"`)
 		}
 		t.copy.Owner = &filetree.Owner{UID: int(uid), GID: int(gid)}
 	}
@@ -227,7 +232,11 @@ func (t *fileTransfer) transfer(env *cli.Env, volume filetree.Tree) (filetree.St
 				return filetree.Stats{}, err
 			}
 		}
-		return filetree.UnpackAs(volume, t.volume.Path, c.Owner, io.TeeReader(env.Stdin, c.Progress))
+		stream := io.TeeReader(env.Stdin, c.Progress)
+		if c.Adopt {
+			return filetree.Upload(volume, t.volume.Path, stream)
+		}
+		return filetree.UnpackAs(volume, t.volume.Path, c.Owner, stream)
 	case t.isStream:
 		return filetree.Pack(volume, c.Source, io.MultiWriter(env.Stdout, c.Progress))
 	case t.uploads:
@@ -246,6 +255,9 @@ func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
 		fmt.Fprintf(env.Stderr, "Warning: left out %s, such as sockets, pipes and devices.\n",
 			amount.Count(stats.Special, "special file"))
 	}
+	if t.copy.Adopt {
+		noteOwners(env.Stderr, stats)
+	}
 	w := env.Stdout
 	if t.isStream && !t.uploads {
 		w = env.Stderr
@@ -256,4 +268,16 @@ func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
 	}
 	_, err := fmt.Fprintln(w, summary+".")
 	return err
+}
+
+// noteOwners says who owns the files of an upload without -owner.
+func noteOwners(w io.Writer, stats filetree.Stats) {
+	if stats.NewOwner != "" {
+		fmt.Fprintf(w, "Note: files got the owners that the volume has in their place, such as %s. "+
+			"To keep those of the source, use -owner=keep.\n", output.Escape(stats.NewOwner))
+	}
+	if kept := stats.Files - stats.Adopted; kept > 0 {
+		fmt.Fprintf(w, "Note: %s kept the numeric owner of the source. If the app runs as another user than that or root, "+
+			"repeat the command with -owner=UID:GID.\n", amount.Count(kept, "file"))
+	}
 }

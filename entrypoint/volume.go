@@ -16,7 +16,10 @@ const swapUndone = 20
 
 // serveFiles serves the files at a path in a directory on standard input and output.
 func serveFiles(dir, path string, writes bool) error {
-	tree := filetree.Dir{Path: dir, Within: path, Shared: true}
+	return serveTree(filetree.Dir{Path: dir, Within: path, Shared: true}, writes)
+}
+
+func serveTree(tree filetree.Dir, writes bool) error {
 	err := filetree.Serve(&filetree.Pipes{In: os.Stdin, Out: os.Stdout}, tree)
 	if err != nil || !writes {
 		return err
@@ -34,7 +37,7 @@ func stageFiles(dir, volume string) error {
 	if err := errors.Join(os.Chown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, info.Mode()&^fs.ModeDir)); err != nil {
 		return err
 	}
-	return serveFiles(dir, ".", true)
+	return serveTree(filetree.Dir{Path: dir, Shared: true, Replaces: volume}, true)
 }
 
 // swapFiles replaces the files of a volume by the staged ones. It first copies them to the directory before, unless

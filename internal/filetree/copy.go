@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path"
 	"strings"
@@ -23,6 +24,12 @@ type Copy struct {
 	Mirror   bool      // deletes the files in the copy that the source lacks
 	Owner    *Owner    // replaces the owners of the files
 	Progress io.Writer // gets the tar stream too; it may be nil
+	// Adopt is for uploads from another computer, without Owner. A file gets the owner of the file that it replaces, or
+	// else that of its directory, unless that owner is root. A tree that is moved in keeps its owners.
+	Adopt bool
+	// NoSetID is for downloads. Files lose their setuid and setgid bits, with which an app could gain rights on the
+	// user's computer.
+	NoSetID bool
 }
 
 // Run copies the files.
@@ -39,23 +46,28 @@ func (c Copy) Run() (stats Stats, err error) {
 	defer survey.Close()
 	_ = os.Remove(survey.Name()) // The open file stays.
 	buffered := bufio.NewWriter(survey)
-	_, err = c.To.Do(Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single}, noInput(), buffered)
+	request := Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single, Adopt: c.Adopt}
+	_, err = c.To.Do(request, noInput(), buffered)
 	if err := errors.Join(err, buffered.Flush()); err != nil {
 		return stats, err
 	}
-	if _, err := survey.Seek(0, io.SeekStart); err != nil {
+	readSurvey := func() io.Reader { return io.NewSectionReader(survey, 0, math.MaxInt64) }
+	if err := c.checkTarget(unpack, readSurvey()); err != nil {
 		return stats, err
 	}
+	var unpacked Stats
 	err = pipe(func(w io.Writer) (err error) {
 		if c.Progress != nil {
 			w = io.MultiWriter(w, c.Progress)
 		}
-		stats, err = c.From.Do(Request{Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner}, survey, w)
+		request := Request{Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner, NoSetID: c.NoSetID}
+		stats, err = c.From.Do(request, readSurvey(), w)
 		return err
-	}, func(r io.Reader) error {
-		_, err := c.To.Do(unpack, r, io.Discard)
+	}, func(r io.Reader) (err error) {
+		unpacked, err = c.To.Do(unpack, r, io.Discard)
 		return err
 	})
+	stats.Adopted, stats.NewOwner = unpacked.Adopted, unpacked.NewOwner
 	return stats, err
 }
 
@@ -65,13 +77,16 @@ func (c Copy) plan() (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	req := Request{Action: actionUnpack, Path: c.Target, Single: !source.Mode.IsDir(), Mirror: c.Mirror, Owner: c.Owner}
+	req := Request{
+		Action: actionUnpack, Path: c.Target, Single: !source.Mode.IsDir(),
+		Mirror: c.Mirror, Owner: c.Owner, Adopt: c.Adopt, NoSetID: c.NoSetID,
+	}
 	if c.Mirror && req.Single {
 		return req, errs.New(errs.Invalid, "%q is not a directory", c.Source)
 	}
 	if strings.HasSuffix(c.Target, "/") {
 		req.Path = c.Target + c.Name
-		req.KeepTop = true
+		req.KeepTop = !c.correctsOwner(source, req.Path)
 		return req, nil
 	}
 	target, err := Stat(c.To, c.Target+"/")
@@ -88,11 +103,21 @@ func (c Copy) plan() (Request, error) {
 	}
 	if goesInside {
 		req.Path = path.Join(c.Target, c.Name)
-		req.KeepTop = true
+		req.KeepTop = !c.correctsOwner(source, req.Path)
 	} else if !req.Single {
 		req.Marker = marker
 	}
 	return req, nil
+}
+
+// correctsOwner reports whether the Copy is repeated with an Owner, which the top directory must then get too. An
+// earlier Copy has given that directory the owner and the mode of the source.
+func (c Copy) correctsOwner(source Entry, top string) bool {
+	if c.Owner == nil || !source.Mode.IsDir() {
+		return false
+	}
+	target, err := Stat(c.To, top)
+	return err == nil && target.UID == source.UID && target.GID == source.GID && target.Mode == source.Mode
 }
 
 // pipe connects two functions, and returns the error of the one that has failed first.

@@ -18,8 +18,12 @@ import (
 	"waypoint/errs"
 )
 
-// AllLevels is the depth of a list without a limit.
-const AllLevels = -1
+const (
+	// AllLevels is the depth of a list without a limit.
+	AllLevels = -1
+	// maxLevels limits the names in a path. The work for a path grows with the square of that number.
+	maxLevels = 512
+)
 
 // Action is what a Request asks for.
 type Action string
@@ -32,6 +36,7 @@ const (
 	actionPack   Action = "pack"
 	actionUnpack Action = "unpack"
 	actionRemove Action = "remove"
+	actionCheck  Action = "check"  // refuses a list of paths if apps have files open there; only shared trees know it
 	actionCommit Action = "commit" // ends a connection
 )
 
@@ -45,6 +50,7 @@ type Request struct {
 	Depth  int    // how many levels below Path are listed
 	Owner  *Owner // replaces the owners of the files
 	Page   Page   // limits a list of one level; runners before 0.5 ignore it
+	Adopt  bool   // see Copy; runners before 0.5 ignore it
 
 	// The remaining fields are set by Copy.
 
@@ -52,6 +58,7 @@ type Request struct {
 	Mirror  bool   // files that the source lacks are deleted
 	KeepTop bool   // the directory at Path keeps its owner and mode, if it is in use
 	Marker  string // the name of a file that the directory has until it is complete
+	NoSetID bool   // see Copy
 }
 
 // Stats count what a call has done.
@@ -60,6 +67,9 @@ type Stats struct {
 	Bytes     int64 `json:"bytes"`     // of their content, without what an earlier attempt has copied
 	Unchanged int   `json:"unchanged"` // files that the target had already
 	Special   int   `json:"special"`   // sockets, pipes and devices, which are left out
+
+	Adopted  int    `json:"adopted,omitempty"`   // files and links whose owner the target has chosen
+	NewOwner string `json:"new_owner,omitempty"` // UID:GID of the last chosen owner that is not the source's
 }
 
 // Tree is a directory with all that is below it. It takes one call at a time.
@@ -67,12 +77,24 @@ type Tree interface {
 	Do(req Request, in io.Reader, out io.Writer) (Stats, error)
 }
 
-// Clean returns a path relative to the root of a tree, or "." for that root. It refuses "..".
+// Clean returns a path relative to the root of a tree, or "." for that root. It refuses "..", and a path with
+// more than 512 levels.
 func Clean(name string) (string, error) {
+	if err := checkLevels(name); err != nil {
+		return "", err
+	}
 	if slices.Contains(strings.Split(name, "/"), "..") {
 		return "", errs.New(errs.Invalid, `the path %q has "..": name the file without that`, name)
 	}
 	return path.Join(".", name), nil
+}
+
+func checkLevels(name string) error {
+	levels := strings.Count(path.Clean("/"+name), "/")
+	if levels > maxLevels {
+		return errs.New(errs.Invalid, "the path %.40q... has %d levels, and the limit is %d", name, levels, maxLevels)
+	}
+	return nil
 }
 
 // isWithin reports whether a clean path is dir, or is below dir.
@@ -84,8 +106,11 @@ func isWithin(name, dir string) bool {
 type Dir struct {
 	Path   string
 	Within string // if set, requests must be about this path in the tree, or about one below it
-	// Shared is true on the disk of a server, where writes must leave room, and must not delay those of others.
+	// Shared is true on the disk of a server, where writes must leave room, and must not delay those of others. A file
+	// that an app has open for writing is neither replaced nor deleted there; the error has the kind Conflict.
 	Shared bool
+	// Replaces is the directory whose files this tree will replace, if there is one. Uploads adopt the owners there.
+	Replaces string
 }
 
 // Do implements Tree. The error for a missing file has the kind NotFound.
@@ -106,7 +131,10 @@ func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
 	}
 	defer root.Close()
 	if req.Action == actionRemove {
-		return Stats{}, readEntries(in, func(e Entry) error { return d.remove(root, e.Path) })
+		return Stats{}, d.remove(root, in)
+	}
+	if req.Action == actionCheck && d.Shared {
+		return Stats{}, d.readPaths(root, in, func(string) {})
 	}
 	name, err := d.Admit(req.Path)
 	if err != nil {
@@ -117,14 +145,14 @@ func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
 	case ActionList:
 		return Stats{}, top.list(req.Depth, req.Page, out)
 	case actionSurvey:
-		return Stats{}, survey(root, name, req.Single, out)
+		return Stats{}, survey(root, name, req, out)
 	case actionRead:
 		return Stats{}, top.walk(0, func(f found) error { return f.copyContent(out) })
 	case actionPack:
 		return pack(top, req, in, out)
 	case actionUnpack:
 		req.Path = name
-		return unpack(root, req, d.Shared, in)
+		return d.unpack(root, req, in)
 	}
 	return Stats{}, errs.New(errs.Unimplemented, "the action %q is unknown: upgrade the runner", req.Action)
 }
@@ -138,16 +166,35 @@ func (d Dir) Admit(given string) (string, error) {
 	return name, err
 }
 
-// remove deletes a file or a directory. The root is only emptied.
-func (d Dir) remove(root *os.Root, given string) error {
-	name, err := d.Admit(given)
-	if err != nil {
+// readPaths reads a list of paths, and refuses it at the first one that must not be replaced or deleted.
+func (d Dir) readPaths(root *os.Root, in io.Reader, visit func(name string)) error {
+	return readEntries(in, func(e Entry) error {
+		name, err := d.Admit(e.Path)
+		if err == nil && d.Shared {
+			err = checkClosed(root, name, AllLevels)
+		}
+		if err == nil {
+			visit(name)
+		}
+		return err
+	})
+}
+
+// remove deletes the files and directories in a list, once it has checked all. The root is only emptied.
+func (d Dir) remove(root *os.Root, in io.Reader) error {
+	var names []string
+	if err := d.readPaths(root, in, func(name string) { names = append(names, name) }); err != nil {
 		return err
 	}
-	if name == "." {
-		return removeWithPrefix(root, "")
+	for _, name := range names {
+		if name == "." {
+			return removeWithPrefix(root, "")
+		}
+		if err := root.RemoveAll(name); err != nil {
+			return err
+		}
 	}
-	return root.RemoveAll(name)
+	return nil
 }
 
 // List calls visit for a path, which it names ".", and for the files up to depth levels below it. Each directory is
@@ -189,9 +236,20 @@ func Read(t Tree, name string, w io.Writer) error {
 	return err
 }
 
-// Pack writes a tar stream. A directory is "./" in that stream, and any other file has its base name.
-func Pack(t Tree, name string, w io.Writer) (Stats, error) {
-	return t.Do(Request{Action: actionPack, Path: name}, noInput(), w)
+// Pack writes a tar stream for a download. A directory is "./" in that stream, and any other file has its base name.
+// Files lose their setuid and setgid bits, as with Copy.NoSetID.
+func Pack(t Tree, name string, w io.Writer) (stats Stats, err error) {
+	err = pipe(func(packed io.Writer) (err error) {
+		stats, err = t.Do(Request{Action: actionPack, Path: name}, noInput(), packed)
+		return err
+	}, func(packed io.Reader) error { return dropSetID(packed, w) }) // An older runner cannot be asked for that.
+	return stats, err
+}
+
+// Upload is like Unpack, but adopts the owners of the target; see Copy.Adopt. If the directory is in use, it keeps its
+// owner and mode.
+func Upload(t Tree, dir string, r io.Reader) (Stats, error) {
+	return t.Do(Request{Action: actionUnpack, Path: dir, Adopt: true, KeepTop: true}, r, io.Discard)
 }
 
 // Unpack reads a tar stream into a directory, which it creates if necessary. Each file is replaced atomically. A

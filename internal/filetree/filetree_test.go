@@ -94,7 +94,16 @@ func TestAMirrorMakesAnyTreeEqualToAnyOther(t *testing.T) {
 			source, target := t.TempDir(), t.TempDir()
 			randomTree(t, r, source, 3)
 			randomTree(t, r, target, 3)
-			c := Copy{From: served(t, Dir{Path: source}), To: served(t, Dir{Path: target}), Target: "/", Mirror: true}
+			var stream bytes.Buffer
+			_, err := Pack(Dir{Path: source}, ".", &stream)
+			must.NoError(t, err)
+			download := t.TempDir()
+			_, err = Unpack(Dir{Path: download}, ".", &stream)
+			must.NoError(t, err)
+			wantSame(t, source, download)
+
+			to := served(t, Dir{Path: target, Shared: seed%2 == 0})
+			c := Copy{From: served(t, Dir{Path: source}), To: to, Target: "/", Mirror: true}
 			for attempt := range 2 {
 				stats, err := c.Run()
 				must.NoError(t, err)

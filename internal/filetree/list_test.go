@@ -13,7 +13,8 @@ import (
 type olderTree struct{ Dir }
 
 func (o olderTree) Do(req Request, in io.Reader, out io.Writer) (Stats, error) {
-	req.Page = Page{}
+	req.Page, req.Adopt, req.NoSetID = Page{}, false, false
+	o.Shared = false
 	return o.Dir.Do(req, in, out)
 }
 

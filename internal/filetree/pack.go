@@ -3,6 +3,7 @@ package filetree
 import (
 	"archive/tar"
 	"bufio"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -81,6 +82,9 @@ func (p *packer) add(f found) error {
 	}
 	if p.req.Owner != nil {
 		f.UID, f.GID = p.req.Owner.UID, p.req.Owner.GID
+	}
+	if p.req.NoSetID && !f.Mode.IsDir() {
+		f.Mode &^= fs.ModeSetuid | fs.ModeSetgid // The target has the file without them.
 	}
 	stat := f.info.Sys().(*syscall.Stat_t)
 	id := inode{uint64(stat.Dev), stat.Ino}
@@ -162,4 +166,38 @@ func (f found) copyContent(w io.Writer) error {
 	defer file.Close()
 	_, err = io.CopyN(w, file, info.Size())
 	return err
+}
+
+// dropSetID copies a tar stream, without the setuid and setgid bits of its files.
+func dropSetID(in io.Reader, out io.Writer) error {
+	buffered := bufio.NewWriterSize(out, bufferSize)
+	from, to := tar.NewReader(in), tar.NewWriter(buffered)
+	buffer := make([]byte, bufferSize)
+	for {
+		header, err := from.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if header.Typeflag != tar.TypeDir {
+			header.Mode &^= setIDBits
+		}
+		header.Format = tar.FormatPAX
+		if err := to.WriteHeader(header); err != nil {
+			return err
+		}
+		if _, err := io.CopyBuffer(to, from, buffer); err != nil {
+			return err
+		}
+	}
+	// The archive gets its end only if the source has succeeded.
+	if _, err := io.Copy(io.Discard, in); err != nil {
+		return err
+	}
+	if err := to.Close(); err != nil {
+		return err
+	}
+	return buffered.Flush()
 }

@@ -23,7 +23,7 @@ const (
 	// deleteRecord says that the source lacks the file.
 	offsetRecord = "WAYPOINT.offset"
 	deleteRecord = "WAYPOINT.delete"
-	// anyOwner stands for the owner in a survey by somebody who cannot set owners.
+	// anyOwner stands for the owner in a survey by somebody who cannot set owners, or who would not change that one.
 	anyOwner = -1
 )
 
@@ -43,12 +43,13 @@ func partKey(name string, size int64, modTime time.Time) string {
 }
 
 // survey lists the parts of a target by their keys, with the mode fs.ModeTemporary, and then its files.
-func survey(root *os.Root, target string, single bool, out io.Writer) error {
-	err := surveyParts(root, target, single, out)
+func survey(root *os.Root, target string, req Request, out io.Writer) error {
+	err := surveyParts(root, target, req.Single, out)
 	if err == nil {
 		setsOwners := os.Geteuid() == 0
-		err = source{root: root, path: target, follows: !single}.walk(AllLevels, func(f found) error {
-			if !setsOwners {
+		err = source{root: root, path: target, follows: !req.Single}.walk(AllLevels, func(f found) error {
+			keepsOwner := req.Adopt && ownerOf(f.info) != Owner{}
+			if !setsOwners || keepsOwner {
 				f.UID = anyOwner
 			}
 			return f.Encode(out)

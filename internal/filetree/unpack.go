@@ -3,6 +3,7 @@ package filetree
 import (
 	"archive/tar"
 	"bufio"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -25,6 +26,7 @@ type unpacker struct {
 	req        Request
 	shared     bool
 	setsOwners bool
+	adopter    *adopter  // nil if the owners are kept
 	root       *os.Root  // the target, so that the stream's links cannot lead to files beside it
 	dirs       []openDir // from root to the directory of the last entry
 	partPrefix string
@@ -34,13 +36,22 @@ type unpacker struct {
 	stats      Stats
 }
 
-func unpack(tree *os.Root, req Request, shared bool, in io.Reader) (Stats, error) {
+func (d Dir) unpack(tree *os.Root, req Request, in io.Reader) (Stats, error) {
 	name, prefix := partsOf(req.Path, req.Single)
 	u := &unpacker{
-		req: req, shared: shared, setsOwners: os.Geteuid() == 0,
+		req: req, shared: d.Shared, setsOwners: os.Geteuid() == 0,
 		partPrefix: prefix, draft: prefix + rand.Text(), buffer: make([]byte, bufferSize),
 	}
-	u.req.KeepTop = req.KeepTop && isInUse(tree, name)
+	if req.Adopt && u.setsOwners {
+		present, err := os.OpenRoot(cmp.Or(d.Replaces, d.Path))
+		if err != nil {
+			return u.stats, err
+		}
+		defer present.Close()
+		u.adopter = &adopter{present: present, top: name, agreed: map[Owner]bool{}, stats: &u.stats}
+	}
+	replacesUsed := u.adopter != nil && isInUse(u.adopter.present, name)
+	u.req.KeepTop = req.KeepTop && (replacesUsed || isInUse(tree, name))
 	if err := u.makeDirs(tree, name); err != nil {
 		return u.stats, named(name, err)
 	}
@@ -124,10 +135,14 @@ func (u *unpacker) readAll(in io.Reader) error {
 			return err
 		}
 		name, err := Clean(header.Name)
-		if err != nil {
+		if err := cmp.Or(err, checkLevels(header.Linkname)); err != nil {
 			return err
 		}
-		if err := u.add(name, header, archive); err != nil {
+		err = u.add(name, header, archive)
+		if errors.Is(err, errOpen) {
+			return err // It names the file.
+		}
+		if err != nil {
 			return named(header.Name, err)
 		}
 	}
@@ -136,6 +151,9 @@ func (u *unpacker) readAll(in io.Reader) error {
 func (u *unpacker) add(name string, header *tar.Header, content io.Reader) error {
 	if u.req.Owner != nil {
 		header.Uid, header.Gid = u.req.Owner.UID, u.req.Owner.GID
+	}
+	if u.req.NoSetID && header.Typeflag != tar.TypeDir {
+		header.Mode &^= setIDBits
 	}
 	if u.req.Single {
 		name = path.Base(u.req.Path)
@@ -148,7 +166,16 @@ func (u *unpacker) add(name string, header *tar.Header, content io.Reader) error
 		return err
 	}
 	if u.req.Mirror && header.PAXRecords[deleteRecord] != "" {
+		if err := u.checkClosed(name, AllLevels); err != nil {
+			return err
+		}
 		return u.root.RemoveAll(name)
+	}
+	if err := u.checkClosed(name, 0); err != nil {
+		return err
+	}
+	if err := u.adopt(name, header); err != nil {
+		return err
 	}
 	switch header.Typeflag {
 	case tar.TypeDir:
@@ -166,6 +193,26 @@ func (u *unpacker) add(name string, header *tar.Header, content io.Reader) error
 		return errs.New(errs.Invalid, "its type %q in the tar stream is not supported", header.Typeflag)
 	}
 	return nil
+}
+
+// adopt lets the adopter change the header of a file, whose directory is the one that was entered last.
+func (u *unpacker) adopt(name string, header *tar.Header) error {
+	if u.adopter == nil || header.Typeflag == tar.TypeXGlobalHeader {
+		return nil
+	}
+	parent, err := u.dirs[len(u.dirs)-1].Stat()
+	if err == nil {
+		u.adopter.adopt(name, header, ownerOf(parent))
+	}
+	return err
+}
+
+// checkClosed refuses to replace or delete the files that apps have open in a shared tree.
+func (u *unpacker) checkClosed(name string, depth int) error {
+	if !u.shared {
+		return nil
+	}
+	return checkClosed(u.root, name, depth)
 }
 
 // enter returns the descriptor of a directory, and finishes the directories that are not above it.

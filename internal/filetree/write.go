@@ -56,6 +56,9 @@ func (u *unpacker) addRegular(dir int, name string, header *tar.Header, content 
 		err = errors.Join(u.setOwnerAndMode(file, header, 0), setTime(draftDir, draft, header))
 	}
 	err = errors.Join(err, file.Close())
+	if err == nil && isLarge {
+		err = u.checkClosed(name, 0) // An app may have opened the file during the transfer.
+	}
 	if err == nil {
 		err = rename(draftDir, draft, dir, name)
 	}
