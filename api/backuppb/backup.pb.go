@@ -25,6 +25,71 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Reason says why a backup of a workspace was made. Since node version 7.
+type Reason int32
+
+const (
+	Reason_REASON_UNSPECIFIED Reason = 0
+	Reason_REASON_SCHEDULE    Reason = 1
+	Reason_REASON_REQUEST     Reason = 2 // A user has asked for it.
+	Reason_REASON_RELEASE     Reason = 3 // It follows a release.
+	Reason_REASON_UPDATE      Reason = 4 // An update has followed it.
+	Reason_REASON_RESTORE     Reason = 5 // A restore has followed it.
+	Reason_REASON_REMOVAL     Reason = 6 // It is the last one before data was deleted.
+	Reason_REASON_TAKEOVER    Reason = 7 // A copy has taken over from a lost machine right after it.
+)
+
+// Enum value maps for Reason.
+var (
+	Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "REASON_SCHEDULE",
+		2: "REASON_REQUEST",
+		3: "REASON_RELEASE",
+		4: "REASON_UPDATE",
+		5: "REASON_RESTORE",
+		6: "REASON_REMOVAL",
+		7: "REASON_TAKEOVER",
+	}
+	Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED": 0,
+		"REASON_SCHEDULE":    1,
+		"REASON_REQUEST":     2,
+		"REASON_RELEASE":     3,
+		"REASON_UPDATE":      4,
+		"REASON_RESTORE":     5,
+		"REASON_REMOVAL":     6,
+		"REASON_TAKEOVER":    7,
+	}
+)
+
+func (x Reason) Enum() *Reason {
+	p := new(Reason)
+	*p = x
+	return p
+}
+
+func (x Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_backuppb_backup_proto_enumTypes[0].Descriptor()
+}
+
+func (Reason) Type() protoreflect.EnumType {
+	return &file_api_backuppb_backup_proto_enumTypes[0]
+}
+
+func (x Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Reason.Descriptor instead.
+func (Reason) EnumDescriptor() ([]byte, []int) {
+	return file_api_backuppb_backup_proto_rawDescGZIP(), []int{0}
+}
+
 // Store is where backups are kept. The state has its key and its password only in sealed form.
 type Store struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -290,7 +355,16 @@ const file_api_backuppb_backup_proto_rawDesc = "" +
 	"\ftest_failure\x18\x05 \x01(\v2\x18.waypoint.backup.FailureR\vtestFailure\"R\n" +
 	"\aFailure\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1b\n" +
-	"\x05error\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05errorB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/backuppbb\x06proto3"
+	"\x05error\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05error*\xad\x01\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fREASON_SCHEDULE\x10\x01\x12\x12\n" +
+	"\x0eREASON_REQUEST\x10\x02\x12\x12\n" +
+	"\x0eREASON_RELEASE\x10\x03\x12\x11\n" +
+	"\rREASON_UPDATE\x10\x04\x12\x12\n" +
+	"\x0eREASON_RESTORE\x10\x05\x12\x12\n" +
+	"\x0eREASON_REMOVAL\x10\x06\x12\x13\n" +
+	"\x0fREASON_TAKEOVER\x10\aB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/backuppbb\x06proto3"
 
 var (
 	file_api_backuppb_backup_proto_rawDescOnce sync.Once
@@ -304,20 +378,22 @@ func file_api_backuppb_backup_proto_rawDescGZIP() []byte {
 	return file_api_backuppb_backup_proto_rawDescData
 }
 
+var file_api_backuppb_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_api_backuppb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_api_backuppb_backup_proto_goTypes = []any{
-	(*Store)(nil),                 // 0: waypoint.backup.Store
-	(*Status)(nil),                // 1: waypoint.backup.Status
-	(*Failure)(nil),               // 2: waypoint.backup.Failure
-	(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
+	(Reason)(0),                   // 0: waypoint.backup.Reason
+	(*Store)(nil),                 // 1: waypoint.backup.Store
+	(*Status)(nil),                // 2: waypoint.backup.Status
+	(*Failure)(nil),               // 3: waypoint.backup.Failure
+	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
 }
 var file_api_backuppb_backup_proto_depIdxs = []int32{
-	3, // 0: waypoint.backup.Status.since:type_name -> google.protobuf.Timestamp
-	3, // 1: waypoint.backup.Status.backed_up_at:type_name -> google.protobuf.Timestamp
-	3, // 2: waypoint.backup.Status.tested_at:type_name -> google.protobuf.Timestamp
-	2, // 3: waypoint.backup.Status.backup_failure:type_name -> waypoint.backup.Failure
-	2, // 4: waypoint.backup.Status.test_failure:type_name -> waypoint.backup.Failure
-	3, // 5: waypoint.backup.Failure.at:type_name -> google.protobuf.Timestamp
+	4, // 0: waypoint.backup.Status.since:type_name -> google.protobuf.Timestamp
+	4, // 1: waypoint.backup.Status.backed_up_at:type_name -> google.protobuf.Timestamp
+	4, // 2: waypoint.backup.Status.tested_at:type_name -> google.protobuf.Timestamp
+	3, // 3: waypoint.backup.Status.backup_failure:type_name -> waypoint.backup.Failure
+	3, // 4: waypoint.backup.Status.test_failure:type_name -> waypoint.backup.Failure
+	4, // 5: waypoint.backup.Failure.at:type_name -> google.protobuf.Timestamp
 	6, // [6:6] is the sub-list for method output_type
 	6, // [6:6] is the sub-list for method input_type
 	6, // [6:6] is the sub-list for extension type_name
@@ -335,13 +411,14 @@ func file_api_backuppb_backup_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_backuppb_backup_proto_rawDesc), len(file_api_backuppb_backup_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_api_backuppb_backup_proto_goTypes,
 		DependencyIndexes: file_api_backuppb_backup_proto_depIdxs,
+		EnumInfos:         file_api_backuppb_backup_proto_enumTypes,
 		MessageInfos:      file_api_backuppb_backup_proto_msgTypes,
 	}.Build()
 	File_api_backuppb_backup_proto = out.File

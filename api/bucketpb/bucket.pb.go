@@ -11,6 +11,7 @@ package bucketpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -45,7 +46,8 @@ type Settings struct {
 	// recipient is the public key of the identity.
 	Recipient string `protobuf:"bytes,590,opt,name=recipient,proto3" json:"recipient,omitempty"`
 	// manifest_checkpoints has the IDs of the checkpoints that the newest manifest restores.
-	ManifestCheckpoints []string `protobuf:"bytes,640,rep,name=manifest_checkpoints,json=manifestCheckpoints,proto3" json:"manifest_checkpoints,omitempty"`
+	ManifestCheckpoints []string  `protobuf:"bytes,640,rep,name=manifest_checkpoints,json=manifestCheckpoints,proto3" json:"manifest_checkpoints,omitempty"`
+	Schedule            *Schedule `protobuf:"bytes,900,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -143,6 +145,68 @@ func (x *Settings) GetManifestCheckpoints() []string {
 	return nil
 }
 
+func (x *Settings) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// Schedule is what an admin has set for all backups. Unset fields have their defaults. Since node version 7.
+type Schedule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// every is the time between the backups of a workspace with data.
+	Every *durationpb.Duration `protobuf:"bytes,1,opt,name=every,proto3" json:"every,omitempty"`
+	// min_keep is how long backups are kept at least, whatever project files say.
+	MinKeep       *durationpb.Duration `protobuf:"bytes,2,opt,name=min_keep,json=minKeep,proto3" json:"min_keep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Schedule) Reset() {
+	*x = Schedule{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Schedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Schedule) ProtoMessage() {}
+
+func (x *Schedule) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
+func (*Schedule) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Schedule) GetEvery() *durationpb.Duration {
+	if x != nil {
+		return x.Every
+	}
+	return nil
+}
+
+func (x *Schedule) GetMinKeep() *durationpb.Duration {
+	if x != nil {
+		return x.MinKeep
+	}
+	return nil
+}
+
 // Secrets are what only the servers and the recovery file have.
 type Secrets struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -156,7 +220,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -168,7 +232,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -181,7 +245,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{1}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Secrets) GetAccessKeyId() string {
@@ -224,7 +288,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +300,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +313,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{2}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Restore) GetStartedAt() *timestamppb.Timestamp {
@@ -314,7 +378,7 @@ type Site struct {
 
 func (x *Site) Reset() {
 	*x = Site{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +390,7 @@ func (x *Site) String() string {
 func (*Site) ProtoMessage() {}
 
 func (x *Site) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +403,7 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{3}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Site) GetProject() string {
@@ -402,7 +466,7 @@ var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x03\n" +
+	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x03\n" +
 	"\bSettings\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12%\n" +
 	"\x0esealed_secrets\x18\x02 \x01(\fR\rsealedSecrets\x12\x16\n" +
@@ -413,7 +477,11 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\arestore\x18\x06 \x01(\v2\x18.waypoint.bucket.RestoreR\arestore\x125\n" +
 	"\tmanifests\x18\a \x01(\v2\x17.waypoint.backup.StatusR\tmanifests\x12\x1d\n" +
 	"\trecipient\x18\xce\x04 \x01(\tR\trecipient\x12:\n" +
-	"\x14manifest_checkpoints\x18\x80\x05 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\x13manifestCheckpoints\"u\n" +
+	"\x14manifest_checkpoints\x18\x80\x05 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\x13manifestCheckpoints\x126\n" +
+	"\bschedule\x18\x84\a \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\"q\n" +
+	"\bSchedule\x12/\n" +
+	"\x05every\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05every\x124\n" +
+	"\bmin_keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aminKeep\"u\n" +
 	"\aSecrets\x12\"\n" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\x02 \x01(\tR\x0fsecretAccessKey\x12\x1a\n" +
@@ -451,31 +519,36 @@ func file_api_bucketpb_bucket_proto_rawDescGZIP() []byte {
 	return file_api_bucketpb_bucket_proto_rawDescData
 }
 
-var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_api_bucketpb_bucket_proto_goTypes = []any{
 	(*Settings)(nil),              // 0: waypoint.bucket.Settings
-	(*Secrets)(nil),               // 1: waypoint.bucket.Secrets
-	(*Restore)(nil),               // 2: waypoint.bucket.Restore
-	(*Site)(nil),                  // 3: waypoint.bucket.Site
-	(*backuppb.Store)(nil),        // 4: waypoint.backup.Store
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-	(*backuppb.Status)(nil),       // 6: waypoint.backup.Status
+	(*Schedule)(nil),              // 1: waypoint.bucket.Schedule
+	(*Secrets)(nil),               // 2: waypoint.bucket.Secrets
+	(*Restore)(nil),               // 3: waypoint.bucket.Restore
+	(*Site)(nil),                  // 4: waypoint.bucket.Site
+	(*backuppb.Store)(nil),        // 5: waypoint.backup.Store
+	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*backuppb.Status)(nil),       // 7: waypoint.backup.Status
+	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
 }
 var file_api_bucketpb_bucket_proto_depIdxs = []int32{
-	4, // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
-	5, // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
-	2, // 2: waypoint.bucket.Settings.restore:type_name -> waypoint.bucket.Restore
-	6, // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
-	5, // 4: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
-	5, // 5: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
-	5, // 6: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
-	3, // 7: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
-	5, // 8: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	5,  // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
+	6,  // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
+	3,  // 2: waypoint.bucket.Settings.restore:type_name -> waypoint.bucket.Restore
+	7,  // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
+	1,  // 4: waypoint.bucket.Settings.schedule:type_name -> waypoint.bucket.Schedule
+	8,  // 5: waypoint.bucket.Schedule.every:type_name -> google.protobuf.Duration
+	8,  // 6: waypoint.bucket.Schedule.min_keep:type_name -> google.protobuf.Duration
+	6,  // 7: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 8: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
+	6,  // 9: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
+	4,  // 10: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
+	6,  // 11: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_api_bucketpb_bucket_proto_init() }
@@ -489,7 +562,7 @@ func file_api_bucketpb_bucket_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_bucketpb_bucket_proto_rawDesc), len(file_api_bucketpb_bucket_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -385,9 +385,11 @@ const file_api_bucketpb_service_proto_rawDesc = "" +
 	"Versioning\x12\x1a\n" +
 	"\x16VERSIONING_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eVERSIONING_OFF\x10\x01\x12\x11\n" +
-	"\rVERSIONING_ON\x10\x022\xa1\x02\n" +
+	"\rVERSIONING_ON\x10\x022\xf6\x02\n" +
 	"\rBucketService\x12S\n" +
 	"\x05Setup\x12\x1d.waypoint.bucket.SetupRequest\x1a\x1e.waypoint.bucket.SetupResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12S\n" +
+	"\vSetSchedule\x12\x19.waypoint.bucket.Schedule\x1a\x1c.waypoint.bucket.GetResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12P\n" +
 	"\x03Get\x12\x1b.waypoint.bucket.GetRequest\x1a\x1c.waypoint.bucket.GetResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -420,6 +422,7 @@ var file_api_bucketpb_service_proto_goTypes = []any{
 	(*backuppb.Store)(nil),      // 7: waypoint.backup.Store
 	(*Secrets)(nil),             // 8: waypoint.bucket.Secrets
 	(*Settings)(nil),            // 9: waypoint.bucket.Settings
+	(*Schedule)(nil),            // 10: waypoint.bucket.Schedule
 }
 var file_api_bucketpb_service_proto_depIdxs = []int32{
 	7,  // 0: waypoint.bucket.SetupRequest.store:type_name -> waypoint.backup.Store
@@ -430,13 +433,15 @@ var file_api_bucketpb_service_proto_depIdxs = []int32{
 	9,  // 5: waypoint.bucket.GetRecoveryResponse.settings:type_name -> waypoint.bucket.Settings
 	8,  // 6: waypoint.bucket.GetRecoveryResponse.secrets:type_name -> waypoint.bucket.Secrets
 	1,  // 7: waypoint.bucket.BucketService.Setup:input_type -> waypoint.bucket.SetupRequest
-	3,  // 8: waypoint.bucket.BucketService.Get:input_type -> waypoint.bucket.GetRequest
-	5,  // 9: waypoint.bucket.BucketService.GetRecovery:input_type -> waypoint.bucket.GetRecoveryRequest
-	2,  // 10: waypoint.bucket.BucketService.Setup:output_type -> waypoint.bucket.SetupResponse
-	4,  // 11: waypoint.bucket.BucketService.Get:output_type -> waypoint.bucket.GetResponse
-	6,  // 12: waypoint.bucket.BucketService.GetRecovery:output_type -> waypoint.bucket.GetRecoveryResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
+	10, // 8: waypoint.bucket.BucketService.SetSchedule:input_type -> waypoint.bucket.Schedule
+	3,  // 9: waypoint.bucket.BucketService.Get:input_type -> waypoint.bucket.GetRequest
+	5,  // 10: waypoint.bucket.BucketService.GetRecovery:input_type -> waypoint.bucket.GetRecoveryRequest
+	2,  // 11: waypoint.bucket.BucketService.Setup:output_type -> waypoint.bucket.SetupResponse
+	4,  // 12: waypoint.bucket.BucketService.SetSchedule:output_type -> waypoint.bucket.GetResponse
+	4,  // 13: waypoint.bucket.BucketService.Get:output_type -> waypoint.bucket.GetResponse
+	6,  // 14: waypoint.bucket.BucketService.GetRecovery:output_type -> waypoint.bucket.GetRecoveryResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	BucketService_Setup_FullMethodName       = "/waypoint.bucket.BucketService/Setup"
+	BucketService_SetSchedule_FullMethodName = "/waypoint.bucket.BucketService/SetSchedule"
 	BucketService_Get_FullMethodName         = "/waypoint.bucket.BucketService/Get"
 	BucketService_GetRecovery_FullMethodName = "/waypoint.bucket.BucketService/GetRecovery"
 )
@@ -30,6 +31,8 @@ const (
 type BucketServiceClient interface {
 	// Setup tries a store, and makes it the cluster's bucket. It also replaces the key or the endpoint of that bucket.
 	Setup(ctx context.Context, in *SetupRequest, opts ...grpc.CallOption) (*SetupResponse, error)
+	// SetSchedule changes the fields that the request has. It needs node version 7.
+	SetSchedule(ctx context.Context, in *Schedule, opts ...grpc.CallOption) (*GetResponse, error)
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// GetRecovery returns the content of the recovery file.
 	GetRecovery(ctx context.Context, in *GetRecoveryRequest, opts ...grpc.CallOption) (*GetRecoveryResponse, error)
@@ -47,6 +50,16 @@ func (c *bucketServiceClient) Setup(ctx context.Context, in *SetupRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetupResponse)
 	err := c.cc.Invoke(ctx, BucketService_Setup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *bucketServiceClient) SetSchedule(ctx context.Context, in *Schedule, opts ...grpc.CallOption) (*GetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetResponse)
+	err := c.cc.Invoke(ctx, BucketService_SetSchedule_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +92,8 @@ func (c *bucketServiceClient) GetRecovery(ctx context.Context, in *GetRecoveryRe
 type BucketServiceServer interface {
 	// Setup tries a store, and makes it the cluster's bucket. It also replaces the key or the endpoint of that bucket.
 	Setup(context.Context, *SetupRequest) (*SetupResponse, error)
+	// SetSchedule changes the fields that the request has. It needs node version 7.
+	SetSchedule(context.Context, *Schedule) (*GetResponse, error)
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// GetRecovery returns the content of the recovery file.
 	GetRecovery(context.Context, *GetRecoveryRequest) (*GetRecoveryResponse, error)
@@ -94,6 +109,9 @@ type UnimplementedBucketServiceServer struct{}
 
 func (UnimplementedBucketServiceServer) Setup(context.Context, *SetupRequest) (*SetupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Setup not implemented")
+}
+func (UnimplementedBucketServiceServer) SetSchedule(context.Context, *Schedule) (*GetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetSchedule not implemented")
 }
 func (UnimplementedBucketServiceServer) Get(context.Context, *GetRequest) (*GetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
@@ -136,6 +154,24 @@ func _BucketService_Setup_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(BucketServiceServer).Setup(ctx, req.(*SetupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _BucketService_SetSchedule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Schedule)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BucketServiceServer).SetSchedule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BucketService_SetSchedule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BucketServiceServer).SetSchedule(ctx, req.(*Schedule))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -186,6 +222,10 @@ var BucketService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Setup",
 			Handler:    _BucketService_Setup_Handler,
+		},
+		{
+			MethodName: "SetSchedule",
+			Handler:    _BucketService_SetSchedule_Handler,
 		},
 		{
 			MethodName: "Get",

@@ -78,7 +78,7 @@ func (x Kept_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Kept_Outcome.Descriptor instead.
 func (Kept_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1, 0}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2, 0}
 }
 
 // Checkpoint is a workspace at one instant. A saved checkpoint has all that a restore needs, so it outlives its
@@ -115,10 +115,20 @@ type Checkpoint struct {
 	Inexact []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	// settings is set on the newest saved checkpoint when its workspace is destroyed. It is not in answers.
 	Settings *Settings `protobuf:"bytes,630,opt,name=settings,proto3" json:"settings,omitempty"`
-	// kept is set if a job has taken the checkpoint before it changed the workspace. Such a checkpoint is never saved.
-	Kept          *Kept `protobuf:"bytes,720,opt,name=kept,proto3" json:"kept,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// kept is set if the machines keep the checkpoint. Such a checkpoint is never saved, but a copy of it may be.
+	Kept *Kept `protobuf:"bytes,720,opt,name=kept,proto3" json:"kept,omitempty"`
+	// reason is unset in the checkpoints that "waypoint rollback -data" lists.
+	Reason backuppb.Reason `protobuf:"varint,900,opt,name=reason,proto3,enum=waypoint.backup.Reason" json:"reason,omitempty"`
+	// target is what the following restore has changed: a database, a volume or VOLUME:PATH. Empty means all.
+	Target string `protobuf:"bytes,901,opt,name=target,proto3" json:"target,omitempty"`
+	// original is set if this is the saved copy of a kept checkpoint.
+	Original *Original `protobuf:"bytes,902,opt,name=original,proto3" json:"original,omitempty"`
+	// shrunk names the volumes and databases that are much smaller than in the checkpoint before.
+	Shrunk []string `protobuf:"bytes,903,rep,name=shrunk,proto3" json:"shrunk,omitempty"`
+	// precedes_shrinking is true for that earlier checkpoint, which newer ones therefore do not displace.
+	PrecedesShrinking bool `protobuf:"varint,904,opt,name=precedes_shrinking,json=precedesShrinking,proto3" json:"precedes_shrinking,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
@@ -284,6 +294,94 @@ func (x *Checkpoint) GetKept() *Kept {
 	return nil
 }
 
+func (x *Checkpoint) GetReason() backuppb.Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return backuppb.Reason(0)
+}
+
+func (x *Checkpoint) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *Checkpoint) GetOriginal() *Original {
+	if x != nil {
+		return x.Original
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetShrunk() []string {
+	if x != nil {
+		return x.Shrunk
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetPrecedesShrinking() bool {
+	if x != nil {
+		return x.PrecedesShrinking
+	}
+	return false
+}
+
+// Original describes the kept checkpoint whose instant and snapshots a saved one shares.
+type Original struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kept          *Kept                  `protobuf:"bytes,2,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Original) Reset() {
+	*x = Original{}
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Original) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Original) ProtoMessage() {}
+
+func (x *Original) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Original.ProtoReflect.Descriptor instead.
+func (*Original) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Original) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Original) GetKept() *Kept {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 // Kept describes the change that has followed a checkpoint.
 type Kept struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -295,14 +393,19 @@ type Kept struct {
 	// after_failure is true if the change before this one had failed, so that the checkpoint's data may be damaged.
 	AfterFailure bool `protobuf:"varint,4,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
 	// undo is true if the change was a rollback of data.
-	Undo          bool `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`
+	Undo bool `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`
+	// standalone is true if a backup has taken the checkpoint, so that its job changes nothing. Since node version 7, as
+	// is the next.
+	Standalone bool `protobuf:"varint,900,opt,name=standalone,proto3" json:"standalone,omitempty"`
+	// copies counts the jobs that have begun to save a copy in the bucket.
+	Copies        uint32 `protobuf:"varint,901,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -314,7 +417,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -327,7 +430,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Kept) GetVerb() string {
@@ -365,6 +468,20 @@ func (x *Kept) GetUndo() bool {
 	return false
 }
 
+func (x *Kept) GetStandalone() bool {
+	if x != nil {
+		return x.Standalone
+	}
+	return false
+}
+
+func (x *Kept) GetCopies() uint32 {
+	if x != nil {
+		return x.Copies
+	}
+	return 0
+}
+
 // Settings are the rows that were deleted with a workspace or its project, and that its data and its apps need.
 type Settings struct {
 	state            protoimpl.MessageState       `protogen:"open.v1"`
@@ -378,7 +495,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -390,7 +507,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -403,7 +520,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Settings) GetVariables() []*configpb.Variable {
@@ -449,7 +566,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +578,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +591,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *App) GetName() string {
@@ -526,7 +643,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +655,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +668,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Volume) GetName() string {
@@ -636,7 +753,7 @@ type Database struct {
 
 func (x *Database) Reset() {
 	*x = Database{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +765,7 @@ func (x *Database) String() string {
 func (*Database) ProtoMessage() {}
 
 func (x *Database) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +778,7 @@ func (x *Database) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Database.ProtoReflect.Descriptor instead.
 func (*Database) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Database) GetName() string {
@@ -726,7 +843,7 @@ type Repository struct {
 
 func (x *Repository) Reset() {
 	*x = Repository{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -738,7 +855,7 @@ func (x *Repository) String() string {
 func (*Repository) ProtoMessage() {}
 
 func (x *Repository) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -751,7 +868,7 @@ func (x *Repository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repository.ProtoReflect.Descriptor instead.
 func (*Repository) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Repository) GetStore() *backuppb.Store {
@@ -784,7 +901,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +913,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +926,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Image) GetName() string {
@@ -844,7 +961,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbc\x06\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\b\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -868,13 +985,25 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\x12:\n" +
 	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\x12.\n" +
-	"\x04kept\x18\xd0\x05 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\x87\x02\n" +
+	"\x04kept\x18\xd0\x05 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\x120\n" +
+	"\x06reason\x18\x84\a \x01(\x0e2\x17.waypoint.backup.ReasonR\x06reason\x12\x1e\n" +
+	"\x06target\x18\x85\a \x01(\tB\x05\xf8\xe0\x18\xb0\"R\x06target\x12:\n" +
+	"\boriginal\x18\x86\a \x01(\v2\x1d.waypoint.checkpoint.OriginalR\boriginal\x12\x1e\n" +
+	"\x06shrunk\x18\x87\a \x03(\tB\x05\x80\xe1\x18\x80\x10R\x06shrunk\x12.\n" +
+	"\x12precedes_shrinking\x18\x88\a \x01(\bR\x11precedesShrinking\"I\n" +
+	"\bOriginal\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
+	"\x04kept\x18\x02 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\xc1\x02\n" +
 	"\x04Kept\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\tR\x04verb\x12&\n" +
 	"\vdeployments\x18\x02 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12;\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2!.waypoint.checkpoint.Kept.OutcomeR\aoutcome\x12#\n" +
 	"\rafter_failure\x18\x04 \x01(\bR\fafterFailure\x12\x12\n" +
-	"\x04undo\x18\x05 \x01(\bR\x04undo\"M\n" +
+	"\x04undo\x18\x05 \x01(\bR\x04undo\x12\x1f\n" +
+	"\n" +
+	"standalone\x18\x84\a \x01(\bR\n" +
+	"standalone\x12\x17\n" +
+	"\x06copies\x18\x85\a \x01(\rR\x06copies\"M\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_SUCCEEDED\x10\x01\x12\x12\n" +
@@ -937,52 +1066,57 @@ func file_api_checkpointpb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_api_checkpointpb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
 	(Kept_Outcome)(0),                 // 0: waypoint.checkpoint.Kept.Outcome
 	(*Checkpoint)(nil),                // 1: waypoint.checkpoint.Checkpoint
-	(*Kept)(nil),                      // 2: waypoint.checkpoint.Kept
-	(*Settings)(nil),                  // 3: waypoint.checkpoint.Settings
-	(*App)(nil),                       // 4: waypoint.checkpoint.App
-	(*Volume)(nil),                    // 5: waypoint.checkpoint.Volume
-	(*Database)(nil),                  // 6: waypoint.checkpoint.Database
-	(*Repository)(nil),                // 7: waypoint.checkpoint.Repository
-	(*Image)(nil),                     // 8: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil),     // 9: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 10: google.protobuf.Duration
-	(*configpb.Variable)(nil),         // 11: waypoint.config.Variable
-	(*projectpb.GeneratedSecret)(nil), // 12: waypoint.project.GeneratedSecret
-	(*hostnamepb.Hostname)(nil),       // 13: waypoint.hostname.Hostname
-	(*projectpb.Variable)(nil),        // 14: waypoint.project.Variable
-	(*copiespb.Options)(nil),          // 15: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 16: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 17: waypoint.backup.Store
+	(*Original)(nil),                  // 2: waypoint.checkpoint.Original
+	(*Kept)(nil),                      // 3: waypoint.checkpoint.Kept
+	(*Settings)(nil),                  // 4: waypoint.checkpoint.Settings
+	(*App)(nil),                       // 5: waypoint.checkpoint.App
+	(*Volume)(nil),                    // 6: waypoint.checkpoint.Volume
+	(*Database)(nil),                  // 7: waypoint.checkpoint.Database
+	(*Repository)(nil),                // 8: waypoint.checkpoint.Repository
+	(*Image)(nil),                     // 9: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 11: google.protobuf.Duration
+	(backuppb.Reason)(0),              // 12: waypoint.backup.Reason
+	(*configpb.Variable)(nil),         // 13: waypoint.config.Variable
+	(*projectpb.GeneratedSecret)(nil), // 14: waypoint.project.GeneratedSecret
+	(*hostnamepb.Hostname)(nil),       // 15: waypoint.hostname.Hostname
+	(*projectpb.Variable)(nil),        // 16: waypoint.project.Variable
+	(*copiespb.Options)(nil),          // 17: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 18: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 19: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
-	9,  // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
-	10, // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
-	4,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
-	5,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
-	6,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
-	9,  // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
-	8,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
-	3,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
-	2,  // 8: waypoint.checkpoint.Checkpoint.kept:type_name -> waypoint.checkpoint.Kept
-	0,  // 9: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
-	11, // 10: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
-	12, // 11: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
-	13, // 12: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
-	14, // 13: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
-	15, // 14: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	7,  // 15: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	16, // 16: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	7,  // 17: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	17, // 18: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	10, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
+	11, // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
+	5,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
+	6,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
+	7,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
+	10, // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
+	9,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
+	4,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
+	3,  // 8: waypoint.checkpoint.Checkpoint.kept:type_name -> waypoint.checkpoint.Kept
+	12, // 9: waypoint.checkpoint.Checkpoint.reason:type_name -> waypoint.backup.Reason
+	2,  // 10: waypoint.checkpoint.Checkpoint.original:type_name -> waypoint.checkpoint.Original
+	3,  // 11: waypoint.checkpoint.Original.kept:type_name -> waypoint.checkpoint.Kept
+	0,  // 12: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
+	13, // 13: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
+	14, // 14: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
+	15, // 15: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
+	16, // 16: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
+	17, // 17: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	8,  // 18: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	18, // 19: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	8,  // 20: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	19, // 21: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }
@@ -996,7 +1130,7 @@ func file_api_checkpointpb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_checkpoint_proto_rawDesc), len(file_api_checkpointpb_checkpoint_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

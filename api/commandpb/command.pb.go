@@ -2864,7 +2864,9 @@ func (x *RestoreTestSet) GetOff() bool {
 type BucketSet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// settings has only the store, the sealed secrets, the recipient and the folder.
-	Settings      *bucketpb.Settings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *bucketpb.Settings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	// schedule takes the place of settings, and changes only its own fields. Since node version 7.
+	Schedule      *bucketpb.Schedule `protobuf:"bytes,2,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2902,6 +2904,13 @@ func (*BucketSet) Descriptor() ([]byte, []int) {
 func (x *BucketSet) GetSettings() *bucketpb.Settings {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *BucketSet) GetSchedule() *bucketpb.Schedule {
+	if x != nil {
+		return x.Schedule
 	}
 	return nil
 }
@@ -12144,9 +12153,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0eRestoreTestSet\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
-	"\x03off\x18\x03 \x01(\bR\x03off\"B\n" +
+	"\x03off\x18\x03 \x01(\bR\x03off\"y\n" +
 	"\tBucketSet\x125\n" +
-	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\"\x9f\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\x125\n" +
+	"\bschedule\x18\x02 \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x1a\n" +
@@ -12984,90 +12994,91 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*outdatedpb.ReportRequest)(nil),        // 170: waypoint.outdated.ReportRequest
 	(*outdatedpb.ConfigureRequest)(nil),     // 171: waypoint.outdated.ConfigureRequest
 	(*bucketpb.Settings)(nil),               // 172: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 173: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 174: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 175: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 176: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 177: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 178: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 179: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 180: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 181: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 182: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 183: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 184: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 185: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 186: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 187: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 188: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 189: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 190: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 191: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 192: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 193: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 194: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 195: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 196: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 197: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 198: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 199: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 200: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 201: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 202: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 203: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 204: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 205: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 206: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 207: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 208: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 209: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 210: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 211: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 212: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 213: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 214: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 215: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 216: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 217: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 218: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 219: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 220: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 221: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 222: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 223: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 224: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 225: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 226: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 227: waypoint.job.Stage
-	(jobpb.State)(0),                        // 228: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 229: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 230: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 231: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 232: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 233: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 234: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 235: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 236: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 237: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 238: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 239: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 240: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 241: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 242: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 243: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 244: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 245: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 246: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 247: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 248: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 249: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 250: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 251: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 252: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 253: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 254: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 255: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 256: waypoint.copies.Round
+	(*bucketpb.Schedule)(nil),               // 173: waypoint.bucket.Schedule
+	(*errpb.Error)(nil),                     // 174: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 175: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 176: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 177: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 178: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 179: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 180: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 181: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 182: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 183: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 184: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 185: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 186: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 187: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 188: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 189: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 190: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 191: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 192: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 193: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 194: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 195: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 196: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 197: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 198: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 199: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 200: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 201: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 202: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 203: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 204: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 205: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 206: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 207: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 208: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 209: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 210: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 211: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 212: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 213: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 214: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 215: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 216: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 217: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 218: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 219: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 220: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 221: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 222: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 223: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 224: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 225: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 226: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 227: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 228: waypoint.job.Stage
+	(jobpb.State)(0),                        // 229: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 230: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 231: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 232: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 233: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 234: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 235: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 236: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 237: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 238: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 239: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 240: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 241: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 242: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 243: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 244: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 245: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 246: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 247: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 248: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 249: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 250: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 251: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 252: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 253: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 254: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 255: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 256: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 257: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -13221,190 +13232,191 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	170, // 148: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
 	171, // 149: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
 	172, // 150: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	173, // 151: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	12,  // 152: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	174, // 153: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	175, // 154: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	176, // 155: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	177, // 156: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	178, // 157: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	179, // 158: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	180, // 159: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	181, // 160: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	182, // 161: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	183, // 162: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	184, // 163: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	185, // 164: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	186, // 165: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	187, // 166: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	188, // 167: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	189, // 168: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	190, // 169: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	191, // 170: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	192, // 171: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	193, // 172: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	166, // 173: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	194, // 174: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	175, // 175: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	175, // 176: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	166, // 177: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	166, // 178: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	195, // 179: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	166, // 180: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	20,  // 181: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	196, // 182: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	197, // 183: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	198, // 184: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	199, // 185: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	200, // 186: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	201, // 187: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	30,  // 188: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	175, // 189: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	27,  // 190: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	27,  // 191: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	27,  // 192: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	27,  // 193: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	202, // 194: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 195: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	27,  // 196: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	33,  // 197: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	201, // 198: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	202, // 199: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	176, // 200: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	185, // 201: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	184, // 202: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	203, // 203: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	204, // 204: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	135, // 205: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	179, // 206: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	180, // 207: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	205, // 208: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	201, // 209: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	175, // 210: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	175, // 211: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	161, // 212: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	201, // 213: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	206, // 214: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	206, // 215: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	207, // 216: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	208, // 217: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	209, // 218: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	210, // 219: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	211, // 220: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	212, // 221: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	213, // 222: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	214, // 223: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	214, // 224: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	64,  // 225: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	215, // 226: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	203, // 227: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	178, // 228: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	166, // 229: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	216, // 230: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	203, // 231: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	209, // 232: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	217, // 233: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	71,  // 234: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	218, // 235: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	179, // 236: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	166, // 237: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	180, // 238: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	181, // 239: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	175, // 240: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	166, // 241: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	166, // 242: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	166, // 243: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	182, // 244: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	166, // 245: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	219, // 246: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	220, // 247: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	221, // 248: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	162, // 249: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	163, // 250: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	222, // 251: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	202, // 252: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	223, // 253: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	224, // 254: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	166, // 255: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	225, // 256: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	226, // 257: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	166, // 258: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	227, // 259: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	166, // 260: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	228, // 261: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	229, // 262: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	166, // 263: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	230, // 264: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	195, // 265: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	184, // 266: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	195, // 267: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	166, // 268: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	184, // 269: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	195, // 270: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	195, // 271: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	166, // 272: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	231, // 273: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	195, // 274: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	230, // 275: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	232, // 276: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	111, // 277: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	195, // 278: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	202, // 279: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	202, // 280: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	195, // 281: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	195, // 282: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	233, // 283: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	234, // 284: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	185, // 285: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	204, // 286: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	235, // 287: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	188, // 288: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	236, // 289: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	237, // 290: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	202, // 291: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	202, // 292: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	202, // 293: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	202, // 294: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	202, // 295: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	202, // 296: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	238, // 297: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	239, // 298: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	11,  // 299: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	202, // 300: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	195, // 301: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	202, // 302: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	202, // 303: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	137, // 304: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	240, // 305: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	190, // 306: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	175, // 307: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	241, // 308: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	242, // 309: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	164, // 310: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	243, // 311: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	202, // 312: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	192, // 313: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	244, // 314: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	245, // 315: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	246, // 316: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	247, // 317: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	248, // 318: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	249, // 319: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	250, // 320: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	251, // 321: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	166, // 322: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	252, // 323: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	166, // 324: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	253, // 325: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	165, // 326: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	254, // 327: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	255, // 328: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	256, // 329: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	330, // [330:330] is the sub-list for method output_type
-	330, // [330:330] is the sub-list for method input_type
-	330, // [330:330] is the sub-list for extension type_name
-	330, // [330:330] is the sub-list for extension extendee
-	0,   // [0:330] is the sub-list for field type_name
+	173, // 151: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	174, // 152: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	12,  // 153: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	175, // 154: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	176, // 155: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	177, // 156: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	178, // 157: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	179, // 158: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	180, // 159: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	181, // 160: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	182, // 161: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	183, // 162: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	184, // 163: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	185, // 164: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	186, // 165: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	187, // 166: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	188, // 167: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	189, // 168: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	190, // 169: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	191, // 170: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	192, // 171: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	193, // 172: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	194, // 173: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	166, // 174: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	195, // 175: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	176, // 176: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	176, // 177: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	166, // 178: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	166, // 179: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	196, // 180: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	166, // 181: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	20,  // 182: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	197, // 183: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	198, // 184: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	199, // 185: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	200, // 186: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	201, // 187: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	202, // 188: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	30,  // 189: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	176, // 190: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	27,  // 191: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	27,  // 192: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	27,  // 193: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	27,  // 194: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	203, // 195: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 196: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	27,  // 197: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	33,  // 198: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	202, // 199: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	203, // 200: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	177, // 201: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	186, // 202: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	185, // 203: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	204, // 204: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	205, // 205: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	135, // 206: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	180, // 207: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	181, // 208: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	206, // 209: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	202, // 210: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	176, // 211: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	176, // 212: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	161, // 213: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	202, // 214: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	207, // 215: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	207, // 216: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	208, // 217: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	209, // 218: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	210, // 219: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	211, // 220: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	212, // 221: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	213, // 222: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	214, // 223: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	215, // 224: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	215, // 225: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	64,  // 226: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	216, // 227: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	204, // 228: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	179, // 229: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	166, // 230: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	217, // 231: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	204, // 232: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	210, // 233: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	218, // 234: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	71,  // 235: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	219, // 236: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	180, // 237: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	166, // 238: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	181, // 239: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	182, // 240: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	176, // 241: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	166, // 242: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	166, // 243: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	166, // 244: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	183, // 245: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	166, // 246: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	220, // 247: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	221, // 248: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	222, // 249: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	162, // 250: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	163, // 251: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	223, // 252: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	203, // 253: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	224, // 254: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	225, // 255: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	166, // 256: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	226, // 257: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	227, // 258: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	166, // 259: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	228, // 260: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	166, // 261: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	229, // 262: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	230, // 263: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	166, // 264: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	231, // 265: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	196, // 266: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	185, // 267: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	196, // 268: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	166, // 269: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	185, // 270: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	196, // 271: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	196, // 272: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	166, // 273: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	232, // 274: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	196, // 275: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	231, // 276: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	233, // 277: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	111, // 278: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	196, // 279: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	203, // 280: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	203, // 281: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	196, // 282: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	196, // 283: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	234, // 284: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	235, // 285: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	186, // 286: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	205, // 287: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	236, // 288: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	189, // 289: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	237, // 290: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	238, // 291: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	203, // 292: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	203, // 293: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	203, // 294: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	203, // 295: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	203, // 296: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	203, // 297: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	239, // 298: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	240, // 299: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	11,  // 300: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	203, // 301: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	196, // 302: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	203, // 303: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	203, // 304: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	137, // 305: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	241, // 306: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	191, // 307: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	176, // 308: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	242, // 309: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	243, // 310: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	164, // 311: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	244, // 312: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	203, // 313: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	193, // 314: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	245, // 315: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	246, // 316: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	247, // 317: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	248, // 318: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	249, // 319: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	250, // 320: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	251, // 321: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	252, // 322: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	166, // 323: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	253, // 324: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	166, // 325: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	254, // 326: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	165, // 327: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	255, // 328: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	256, // 329: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	257, // 330: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	331, // [331:331] is the sub-list for method output_type
+	331, // [331:331] is the sub-list for method input_type
+	331, // [331:331] is the sub-list for extension type_name
+	331, // [331:331] is the sub-list for extension extendee
+	0,   // [0:331] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }

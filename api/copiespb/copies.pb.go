@@ -204,6 +204,8 @@ const (
 	Snapshot_KIND_RESTORE     Snapshot_Kind = 2 // It was taken before a restore. All holders keep it.
 	Snapshot_KIND_BACKUP      Snapshot_Kind = 3 // A job reads it. Only the writer keeps it, and it ends with the job.
 	Snapshot_KIND_TAKEOVER    Snapshot_Kind = 4 // It is one of the last rounds before that of a takeover. All holders keep it.
+	Snapshot_KIND_SCHEDULE    Snapshot_Kind = 5 // It is of a scheduled backup on the machines. All holders keep it. Since node version 7.
+	Snapshot_KIND_REQUEST     Snapshot_Kind = 6 // Likewise, for a backup that a user has asked for.
 )
 
 // Enum value maps for Snapshot_Kind.
@@ -214,6 +216,8 @@ var (
 		2: "KIND_RESTORE",
 		3: "KIND_BACKUP",
 		4: "KIND_TAKEOVER",
+		5: "KIND_SCHEDULE",
+		6: "KIND_REQUEST",
 	}
 	Snapshot_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -221,6 +225,8 @@ var (
 		"KIND_RESTORE":     2,
 		"KIND_BACKUP":      3,
 		"KIND_TAKEOVER":    4,
+		"KIND_SCHEDULE":    5,
+		"KIND_REQUEST":     6,
 	}
 )
 
@@ -3070,7 +3076,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0fREASON_TAKEOVER\x10\x02\x12\x11\n" +
 	"\rREASON_FORCED\x10\x03\x12\x12\n" +
 	"\x0eREASON_RESTORE\x10\x04\x12\x13\n" +
-	"\x0fREASON_RECOVERY\x10\x05\"\xeb\x03\n" +
+	"\x0fREASON_RECOVERY\x10\x05\"\x91\x04\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.waypoint.copies.Snapshot.KindR\x04kind\x12\x10\n" +
@@ -3083,13 +3089,15 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\rof_checkpoint\x18\xd0\x05 \x01(\bR\fofCheckpoint\x12'\n" +
 	"\vdeployments\x18\xd1\x05 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12\x19\n" +
 	"\ainitial\x18\xd2\x05 \x01(\bR\ainitial\x12\x1c\n" +
-	"\tof_update\x18\xd3\x05 \x01(\bR\bofUpdate\"g\n" +
+	"\tof_update\x18\xd3\x05 \x01(\bR\bofUpdate\"\x8c\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
 	"\fKIND_RESTORE\x10\x02\x12\x0f\n" +
 	"\vKIND_BACKUP\x10\x03\x12\x11\n" +
-	"\rKIND_TAKEOVER\x10\x04\"f\n" +
+	"\rKIND_TAKEOVER\x10\x04\x12\x11\n" +
+	"\rKIND_SCHEDULE\x10\x05\x12\x10\n" +
+	"\fKIND_REQUEST\x10\x06\"f\n" +
 	"\fSnapshotSize\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +

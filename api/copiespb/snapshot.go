@@ -3,8 +3,23 @@ package copiespb
 // IsEvictable reports whether a snapshot may be deleted to make room. One from before a restore may not, because it
 // has the files that a user has replaced, and that user was promised a way back.
 func (s *Snapshot) IsEvictable() bool {
-	isAutomatic := s.GetKind() == Snapshot_KIND_DEPLOYMENT || s.GetKind() == Snapshot_KIND_TAKEOVER || s.GetOfUpdate()
-	return isAutomatic && s.GetRound() != nil
+	switch s.GetKind() {
+	case Snapshot_KIND_DEPLOYMENT, Snapshot_KIND_TAKEOVER, Snapshot_KIND_SCHEDULE, Snapshot_KIND_REQUEST:
+		return s.GetRound() != nil
+	}
+	return s.GetOfUpdate() && s.GetRound() != nil
+}
+
+// MayEvict is like Snapshot.IsEvictable, but spares the volume's newest backup on the machines.
+func (v *Volume) MayEvict(s *Snapshot) bool {
+	var newest *Snapshot
+	for _, other := range v.GetSnapshots() {
+		isBackup := other.GetKind() == Snapshot_KIND_SCHEDULE || other.GetKind() == Snapshot_KIND_REQUEST
+		if isBackup && other.GetRound() != nil {
+			newest = other
+		}
+	}
+	return s.IsEvictable() && s.GetId() != newest.GetId()
 }
 
 // SnapshotSize returns what the snapshot with an ID holds, or nil if the writer has not measured it.
@@ -25,4 +40,10 @@ func (v *Volume) InitialSnapshot() *Snapshot {
 		}
 	}
 	return nil
+}
+
+// HasServed reports whether a snapshot is a backup: it is kept, and its files are those that visitors have seen. The
+// files that an atomic update has replaced are those of a version that has failed, or those of the update's checkpoint.
+func (s *Snapshot) HasServed() bool {
+	return s.GetRound() != nil && s.GetKind() != Snapshot_KIND_BACKUP && !s.GetOfUpdate()
 }

@@ -136,17 +136,23 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 // Database is a database of a project in a workspace. Its members are the instances of a deployment
 // with the same ID, which lists of deployments leave out.
 type Database struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`   // ULID; also the namespace of its keys in the lock
-	App           *apppb.Ref             `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"` // its name stands for that of an app, which cannot have the same
-	Spec          *Spec                  `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	State         State                  `protobuf:"varint,4,opt,name=state,proto3,enum=waypoint.database.State" json:"state,omitempty"`
-	Sealed        []byte                 `protobuf:"bytes,5,opt,name=sealed,proto3" json:"sealed,omitempty"` // Secrets; not in answers
-	LockTokenId   string                 `protobuf:"bytes,6,opt,name=lock_token_id,json=lockTokenId,proto3" json:"lock_token_id,omitempty"`
-	Backups       *Backups               `protobuf:"bytes,7,opt,name=backups,proto3" json:"backups,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	Rename        *Rename                `protobuf:"bytes,230,opt,name=rename,proto3" json:"rename,omitempty"`      // unset: it has always had its name
-	Confined      bool                   `protobuf:"varint,650,opt,name=confined,proto3" json:"confined,omitempty"` // a limited token has deployed it, so its restores are confined; since node version 6
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`   // ULID; also the namespace of its keys in the lock
+	App         *apppb.Ref             `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"` // its name stands for that of an app, which cannot have the same
+	Spec        *Spec                  `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	State       State                  `protobuf:"varint,4,opt,name=state,proto3,enum=waypoint.database.State" json:"state,omitempty"`
+	Sealed      []byte                 `protobuf:"bytes,5,opt,name=sealed,proto3" json:"sealed,omitempty"` // Secrets; not in answers
+	LockTokenId string                 `protobuf:"bytes,6,opt,name=lock_token_id,json=lockTokenId,proto3" json:"lock_token_id,omitempty"`
+	Backups     *Backups               `protobuf:"bytes,7,opt,name=backups,proto3" json:"backups,omitempty"`
+	CreatedAt   *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Rename      *Rename                `protobuf:"bytes,230,opt,name=rename,proto3" json:"rename,omitempty"`      // unset: it has always had its name
+	Confined    bool                   `protobuf:"varint,650,opt,name=confined,proto3" json:"confined,omitempty"` // a limited token has deployed it, so its restores are confined; since node version 6
+	// in_use_since is when it has last taken the place of another database, and in_use_until when another one has taken
+	// its place after that. Since node version 7, as is the next.
+	InUseSince *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=in_use_since,json=inUseSince,proto3" json:"in_use_since,omitempty"`
+	InUseUntil *timestamppb.Timestamp `protobuf:"bytes,901,opt,name=in_use_until,json=inUseUntil,proto3" json:"in_use_until,omitempty"`
+	// kept_for names the kept checkpoint from before the restore that has replaced the database. It ends with that.
+	KeptFor       string `protobuf:"bytes,902,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +255,27 @@ func (x *Database) GetConfined() bool {
 		return x.Confined
 	}
 	return false
+}
+
+func (x *Database) GetInUseSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.InUseSince
+	}
+	return nil
+}
+
+func (x *Database) GetInUseUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.InUseUntil
+	}
+	return nil
+}
+
+func (x *Database) GetKeptFor() string {
+	if x != nil {
+		return x.KeptFor
+	}
+	return ""
 }
 
 // Rename records that a database has got another name, because it has replaced one or was replaced.
@@ -2306,7 +2333,7 @@ var File_api_databasepb_database_proto protoreflect.FileDescriptor
 
 const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/databasepb/database.proto\x12\x11waypoint.database\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x03\n" +
+	"\x1dapi/databasepb/database.proto\x12\x11waypoint.database\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x04\n" +
 	"\bDatabase\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12+\n" +
@@ -2318,7 +2345,12 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x122\n" +
 	"\x06rename\x18\xe6\x01 \x01(\v2\x19.waypoint.database.RenameR\x06rename\x12\x1b\n" +
-	"\bconfined\x18\x8a\x05 \x01(\bR\bconfined\"\x85\x01\n" +
+	"\bconfined\x18\x8a\x05 \x01(\bR\bconfined\x12=\n" +
+	"\fin_use_since\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"inUseSince\x12=\n" +
+	"\fin_use_until\x18\x85\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"inUseUntil\x12\x1a\n" +
+	"\bkept_for\x18\x86\a \x01(\tR\akeptFor\"\x85\x01\n" +
 	"\x06Rename\x12\x1d\n" +
 	"\n" +
 	"first_name\x18\x01 \x01(\tR\tfirstName\x12#\n" +
@@ -2595,65 +2627,67 @@ var file_api_databasepb_database_proto_depIdxs = []int32{
 	11, // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
 	36, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
 	3,  // 5: waypoint.database.Database.rename:type_name -> waypoint.database.Rename
-	33, // 6: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
-	34, // 7: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
-	37, // 8: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
-	38, // 9: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
-	38, // 10: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
-	6,  // 11: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
-	8,  // 12: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
-	5,  // 13: waypoint.database.Spec.login:type_name -> waypoint.database.Login
-	7,  // 14: waypoint.database.Placement.members:type_name -> waypoint.database.Member
-	37, // 15: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
-	36, // 16: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
-	9,  // 17: waypoint.database.Origin.predecessors:type_name -> waypoint.database.Archive
-	37, // 18: waypoint.database.Archive.store:type_name -> waypoint.backup.Store
-	36, // 19: waypoint.database.Archive.until:type_name -> google.protobuf.Timestamp
-	37, // 20: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
-	39, // 21: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
-	36, // 22: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
-	36, // 23: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
-	36, // 24: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
-	7,  // 25: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
-	1,  // 26: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
-	2,  // 27: waypoint.database.Status.database:type_name -> waypoint.database.Database
-	12, // 28: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	35, // 29: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
-	13, // 30: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	40, // 31: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	35, // 32: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 33: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 34: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	10, // 35: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 36: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	40, // 37: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	40, // 38: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	24, // 39: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	10, // 40: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	11, // 41: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	14, // 42: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	16, // 43: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	18, // 44: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	20, // 45: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	22, // 46: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	25, // 47: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	27, // 48: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	29, // 49: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	31, // 50: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	15, // 51: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	17, // 52: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	19, // 53: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	21, // 54: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	23, // 55: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	26, // 56: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	28, // 57: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	30, // 58: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	32, // 59: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	51, // [51:60] is the sub-list for method output_type
-	42, // [42:51] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	36, // 6: waypoint.database.Database.in_use_since:type_name -> google.protobuf.Timestamp
+	36, // 7: waypoint.database.Database.in_use_until:type_name -> google.protobuf.Timestamp
+	33, // 8: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
+	34, // 9: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
+	37, // 10: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
+	38, // 11: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
+	38, // 12: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
+	6,  // 13: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
+	8,  // 14: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
+	5,  // 15: waypoint.database.Spec.login:type_name -> waypoint.database.Login
+	7,  // 16: waypoint.database.Placement.members:type_name -> waypoint.database.Member
+	37, // 17: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
+	36, // 18: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
+	9,  // 19: waypoint.database.Origin.predecessors:type_name -> waypoint.database.Archive
+	37, // 20: waypoint.database.Archive.store:type_name -> waypoint.backup.Store
+	36, // 21: waypoint.database.Archive.until:type_name -> google.protobuf.Timestamp
+	37, // 22: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
+	39, // 23: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
+	36, // 24: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
+	36, // 25: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
+	36, // 26: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
+	7,  // 27: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
+	1,  // 28: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
+	2,  // 29: waypoint.database.Status.database:type_name -> waypoint.database.Database
+	12, // 30: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
+	35, // 31: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	13, // 32: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
+	40, // 33: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	35, // 34: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 35: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 36: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	10, // 37: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 38: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	40, // 39: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	40, // 40: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	24, // 41: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	10, // 42: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	11, // 43: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	14, // 44: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	16, // 45: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	18, // 46: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	20, // 47: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	22, // 48: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	25, // 49: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	27, // 50: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	29, // 51: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	31, // 52: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	15, // 53: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	17, // 54: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	19, // 55: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	21, // 56: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	23, // 57: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	26, // 58: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	28, // 59: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	30, // 60: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	32, // 61: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	53, // [53:62] is the sub-list for method output_type
+	44, // [44:53] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }

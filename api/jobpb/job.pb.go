@@ -16,6 +16,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	actorpb "waypoint/api/actorpb"
+	backuppb "waypoint/api/backuppb"
 	deploymentpb "waypoint/api/deploymentpb"
 	_ "waypoint/api/policypb"
 )
@@ -335,7 +336,7 @@ func (x FilesWork_Access) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FilesWork_Access.Descriptor instead.
 func (FilesWork_Access) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // Step is what a part of a restore does for its volume.
@@ -388,7 +389,7 @@ func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CheckpointWork_Step.Descriptor instead.
 func (CheckpointWork_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8, 0}
 }
 
 type MachineWork_Action int32
@@ -443,7 +444,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -553,12 +554,15 @@ type Spec struct {
 	AcceptedImages  []string               `protobuf:"bytes,742,rep,name=accepted_images,json=acceptedImages,proto3" json:"accepted_images,omitempty"` // messages of an earlier job's stages "image"
 	// rehearsal marks the two jobs of a rehearsal: the fork, which also starts the apps of its source offline, and the job
 	// that then deploys there. Since node version 6.
-	Rehearsal     bool            `protobuf:"varint,760,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
-	Fork          *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
-	Checkpoint    *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	Files         *FilesWork      `protobuf:"bytes,810,opt,name=files,proto3" json:"files,omitempty"`
-	NewVolumes    []string        `protobuf:"bytes,860,rep,name=new_volumes,json=newVolumes,proto3" json:"new_volumes,omitempty"` // the names for "volume create"
-	Import        *ImportWork     `protobuf:"bytes,861,opt,name=import,proto3" json:"import,omitempty"`
+	Rehearsal  bool            `protobuf:"varint,760,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
+	Fork       *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
+	Checkpoint *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Files      *FilesWork      `protobuf:"bytes,810,opt,name=files,proto3" json:"files,omitempty"`
+	NewVolumes []string        `protobuf:"bytes,860,rep,name=new_volumes,json=newVolumes,proto3" json:"new_volumes,omitempty"` // the names for "volume create"
+	Import     *ImportWork     `protobuf:"bytes,861,opt,name=import,proto3" json:"import,omitempty"`
+	Backup     *BackupWork     `protobuf:"bytes,900,opt,name=backup,proto3" json:"backup,omitempty"`
+	// after names a job of the project that must succeed first. Otherwise this one is canceled. Since node version 7.
+	After         string `protobuf:"bytes,901,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -894,6 +898,191 @@ func (x *Spec) GetImport() *ImportWork {
 	return nil
 }
 
+func (x *Spec) GetBackup() *BackupWork {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+func (x *Spec) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+// BackupWork says more about the backup of a workspace. Since node version 7.
+type BackupWork struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason backuppb.Reason        `protobuf:"varint,1,opt,name=reason,proto3,enum=waypoint.backup.Reason" json:"reason,omitempty"`
+	// on_machines leaves the backup on the machines, and needs no bucket.
+	OnMachines bool `protobuf:"varint,2,opt,name=on_machines,json=onMachines,proto3" json:"on_machines,omitempty"`
+	// copy_of names a kept checkpoint that is saved instead of the present state. Only the leader sets it.
+	CopyOf string `protobuf:"bytes,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	// target is what the following restore changes.
+	Target        string `protobuf:"bytes,4,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupWork) Reset() {
+	*x = BackupWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupWork) ProtoMessage() {}
+
+func (x *BackupWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupWork.ProtoReflect.Descriptor instead.
+func (*BackupWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BackupWork) GetReason() backuppb.Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return backuppb.Reason(0)
+}
+
+func (x *BackupWork) GetOnMachines() bool {
+	if x != nil {
+		return x.OnMachines
+	}
+	return false
+}
+
+func (x *BackupWork) GetCopyOf() string {
+	if x != nil {
+		return x.CopyOf
+	}
+	return ""
+}
+
+func (x *BackupWork) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+// RestoreWork marks a job of "waypoint restore". With OPERATION_DATA_ROLLBACK, the job restores in an atomic update.
+// Since node version 7.
+type RestoreWork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// volume or database is the only part that goes back. For a volume, the job's checkpoint may be just a snapshot.
+	Volume   string `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Database string `protobuf:"bytes,2,opt,name=database,proto3" json:"database,omitempty"`
+	// from_bucket is true if the job's checkpoint is a saved one.
+	FromBucket bool `protobuf:"varint,3,opt,name=from_bucket,json=fromBucket,proto3" json:"from_bucket,omitempty"`
+	// source_id and at take the place of a checkpoint: the database goes to a time in the archive of that database.
+	SourceId string                 `protobuf:"bytes,4,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	At       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`
+	// recreates is true if the workspace no longer has the part. No app has to stop for it then.
+	Recreates bool `protobuf:"varint,6,opt,name=recreates,proto3" json:"recreates,omitempty"`
+	// force goes on although the present state cannot be saved, or an app does not start.
+	Force         bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreWork) Reset() {
+	*x = RestoreWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreWork) ProtoMessage() {}
+
+func (x *RestoreWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreWork.ProtoReflect.Descriptor instead.
+func (*RestoreWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RestoreWork) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *RestoreWork) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
+func (x *RestoreWork) GetFromBucket() bool {
+	if x != nil {
+		return x.FromBucket
+	}
+	return false
+}
+
+func (x *RestoreWork) GetSourceId() string {
+	if x != nil {
+		return x.SourceId
+	}
+	return ""
+}
+
+func (x *RestoreWork) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *RestoreWork) GetRecreates() bool {
+	if x != nil {
+		return x.Recreates
+	}
+	return false
+}
+
+func (x *RestoreWork) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 // ImportWork marks the jobs that move a site in. "volume create" begins the import, a fork is its offline trial, and a
 // successful "up" ends it. Since node version 6.
 type ImportWork struct {
@@ -906,7 +1095,7 @@ type ImportWork struct {
 
 func (x *ImportWork) Reset() {
 	*x = ImportWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1107,7 @@ func (x *ImportWork) String() string {
 func (*ImportWork) ProtoMessage() {}
 
 func (x *ImportWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1120,7 @@ func (x *ImportWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportWork.ProtoReflect.Descriptor instead.
 func (*ImportWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ImportWork) GetSource() string {
@@ -961,7 +1150,7 @@ type ImportedImage struct {
 
 func (x *ImportedImage) Reset() {
 	*x = ImportedImage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1162,7 @@ func (x *ImportedImage) String() string {
 func (*ImportedImage) ProtoMessage() {}
 
 func (x *ImportedImage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1175,7 @@ func (x *ImportedImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedImage.ProtoReflect.Descriptor instead.
 func (*ImportedImage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ImportedImage) GetApp() string {
@@ -1023,14 +1212,16 @@ type FilesWork struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Access FilesWork_Access       `protobuf:"varint,1,opt,name=access,proto3,enum=waypoint.job.FilesWork_Access" json:"access,omitempty"`
 	// path is the file or directory in the volume that the job is about. Empty means the whole volume.
-	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// restore takes the place of a user: the job itself writes the files of its backup_at. Since node version 7.
+	Restore       *FilesRestore `protobuf:"bytes,900,opt,name=restore,proto3" json:"restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FilesWork) Reset() {
 	*x = FilesWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1233,7 @@ func (x *FilesWork) String() string {
 func (*FilesWork) ProtoMessage() {}
 
 func (x *FilesWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1246,7 @@ func (x *FilesWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesWork.ProtoReflect.Descriptor instead.
 func (*FilesWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FilesWork) GetAccess() FilesWork_Access {
@@ -1070,6 +1261,76 @@ func (x *FilesWork) GetPath() string {
 		return x.Path
 	}
 	return ""
+}
+
+func (x *FilesWork) GetRestore() *FilesRestore {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+// FilesRestore says where restored files go. By default they return to their own path.
+type FilesRestore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// to_path is a path in the volume, and to_volume a volume. Neither may exist yet.
+	ToPath   string `protobuf:"bytes,1,opt,name=to_path,json=toPath,proto3" json:"to_path,omitempty"`
+	ToVolume string `protobuf:"bytes,2,opt,name=to_volume,json=toVolume,proto3" json:"to_volume,omitempty"`
+	// delete also deletes the files at the path that the backup lacks.
+	Delete        bool `protobuf:"varint,3,opt,name=delete,proto3" json:"delete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FilesRestore) Reset() {
+	*x = FilesRestore{}
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FilesRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FilesRestore) ProtoMessage() {}
+
+func (x *FilesRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FilesRestore.ProtoReflect.Descriptor instead.
+func (*FilesRestore) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FilesRestore) GetToPath() string {
+	if x != nil {
+		return x.ToPath
+	}
+	return ""
+}
+
+func (x *FilesRestore) GetToVolume() string {
+	if x != nil {
+		return x.ToVolume
+	}
+	return ""
+}
+
+func (x *FilesRestore) GetDelete() bool {
+	if x != nil {
+		return x.Delete
+	}
+	return false
 }
 
 // CheckpointWork names the checkpoint that a job restores, or that a part of a job works on.
@@ -1090,13 +1351,18 @@ type CheckpointWork struct {
 	// allow_missing_apps lets a restore replace a workspace although the backup lacks the recipe or the image of an app.
 	AllowMissingApps bool                `protobuf:"varint,770,opt,name=allow_missing_apps,json=allowMissingApps,proto3" json:"allow_missing_apps,omitempty"`
 	Step             CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	Restore          *RestoreWork        `protobuf:"bytes,900,opt,name=restore,proto3" json:"restore,omitempty"`
+	// exact is true if the user has chosen the backup. Its databases then get later changes only with newest.
+	Exact bool `protobuf:"varint,901,opt,name=exact,proto3" json:"exact,omitempty"`
+	// keeps_present lets a restore that replaces a workspace take a kept checkpoint first.
+	KeepsPresent  bool `protobuf:"varint,902,opt,name=keeps_present,json=keepsPresent,proto3" json:"keeps_present,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckpointWork) Reset() {
 	*x = CheckpointWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1374,7 @@ func (x *CheckpointWork) String() string {
 func (*CheckpointWork) ProtoMessage() {}
 
 func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1387,7 @@ func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointWork.ProtoReflect.Descriptor instead.
 func (*CheckpointWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckpointWork) GetId() string {
@@ -1180,18 +1446,42 @@ func (x *CheckpointWork) GetStep() CheckpointWork_Step {
 	return CheckpointWork_STEP_UNSPECIFIED
 }
 
+func (x *CheckpointWork) GetRestore() *RestoreWork {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+func (x *CheckpointWork) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *CheckpointWork) GetKeepsPresent() bool {
+	if x != nil {
+		return x.KeepsPresent
+	}
+	return false
+}
+
 // ForkWork says what a job copies into its workspace.
 type ForkWork struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"` // a workspace of the same project
-	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`     // unset: now
+	state protoimpl.MessageState `protogen:"open.v1"`
+	From  string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"` // a workspace of the same project
+	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`     // unset: now
+	// checkpoint_id names a kept checkpoint whose data is copied, and whose apps start. At is then the time of its
+	// snapshots. Since node version 7.
+	CheckpointId  string `protobuf:"bytes,900,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForkWork) Reset() {
 	*x = ForkWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1493,7 @@ func (x *ForkWork) String() string {
 func (*ForkWork) ProtoMessage() {}
 
 func (x *ForkWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1506,7 @@ func (x *ForkWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
 func (*ForkWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ForkWork) GetFrom() string {
@@ -1231,6 +1521,13 @@ func (x *ForkWork) GetAt() *timestamppb.Timestamp {
 		return x.At
 	}
 	return nil
+}
+
+func (x *ForkWork) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
 }
 
 // MachineWork is what a job does about the swarm's instances on one machine.
@@ -1248,7 +1545,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1557,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1570,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -1320,7 +1617,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1629,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1642,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -1410,7 +1707,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1719,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1732,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Lost) GetJobId() string {
@@ -1475,7 +1772,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1784,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1797,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Stage) GetName() string {
@@ -1584,7 +1881,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1893,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1906,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Job) GetId() string {
@@ -1798,7 +2095,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2107,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2120,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Report) GetFiles() []string {
@@ -1904,7 +2201,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +2213,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +2226,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Input) GetName() string {
@@ -1986,7 +2283,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2295,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2308,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -2041,7 +2338,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2350,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2363,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Output) GetJobId() string {
@@ -2108,7 +2405,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2417,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2430,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -2166,7 +2463,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2475,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2488,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -2210,7 +2507,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2519,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2532,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetRequest) GetId() string {
@@ -2254,7 +2551,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2563,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2576,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -2303,7 +2600,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2612,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2625,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2383,7 +2680,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2692,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2705,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -2436,7 +2733,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2745,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2758,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -2500,7 +2797,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2809,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2822,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -2573,7 +2870,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[24]
+	mi := &file_api_jobpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2882,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[24]
+	mi := &file_api_jobpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2895,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{24}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2624,7 +2921,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[25]
+	mi := &file_api_jobpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2933,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[25]
+	mi := &file_api_jobpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2946,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{25}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -2663,14 +2960,14 @@ var File_api_jobpb_job_proto protoreflect.FileDescriptor
 
 const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
+	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
 	"\x06Target\x12\x1b\n" +
 	"\trunner_id\x18\x01 \x01(\tR\brunnerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12>\n" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf2\x0e\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbc\x0f\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2725,13 +3022,31 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05files\x18\xaa\x06 \x01(\v2\x17.waypoint.job.FilesWorkR\x05files\x12&\n" +
 	"\vnew_volumes\x18\xdc\x06 \x03(\tB\x04\x80\xe1\x18@R\n" +
 	"newVolumes\x121\n" +
-	"\x06import\x18\xdd\x06 \x01(\v2\x18.waypoint.job.ImportWorkR\x06import\x1a<\n" +
+	"\x06import\x18\xdd\x06 \x01(\v2\x18.waypoint.job.ImportWorkR\x06import\x121\n" +
+	"\x06backup\x18\x84\a \x01(\v2\x18.waypoint.job.BackupWorkR\x06backup\x12\x15\n" +
+	"\x05after\x18\x85\a \x01(\tR\x05after\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"g\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x96\x01\n" +
+	"\n" +
+	"BackupWork\x12/\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x17.waypoint.backup.ReasonR\x06reason\x12\x1f\n" +
+	"\von_machines\x18\x02 \x01(\bR\n" +
+	"onMachines\x12\x17\n" +
+	"\acopy_of\x18\x03 \x01(\tR\x06copyOf\x12\x1d\n" +
+	"\x06target\x18\x04 \x01(\tB\x05\xf8\xe0\x18\xb0\"R\x06target\"\xdf\x01\n" +
+	"\vRestoreWork\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
+	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1f\n" +
+	"\vfrom_bucket\x18\x03 \x01(\bR\n" +
+	"fromBucket\x12\x1b\n" +
+	"\tsource_id\x18\x04 \x01(\tR\bsourceId\x12*\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
+	"\trecreates\x18\x06 \x01(\bR\trecreates\x12\x14\n" +
+	"\x05force\x18\a \x01(\bR\x05force\"g\n" +
 	"\n" +
 	"ImportWork\x12\x1d\n" +
 	"\x06source\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x04R\x06source\x12:\n" +
@@ -2740,16 +3055,21 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x19\n" +
 	"\x04name\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12#\n" +
-	"\rorigin_digest\x18\x04 \x01(\tR\foriginDigest\"\xc8\x01\n" +
+	"\rorigin_digest\x18\x04 \x01(\tR\foriginDigest\"\xff\x01\n" +
 	"\tFilesWork\x126\n" +
 	"\x06access\x18\x01 \x01(\x0e2\x1e.waypoint.job.FilesWork.AccessR\x06access\x12\x19\n" +
-	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"h\n" +
+	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x125\n" +
+	"\arestore\x18\x84\a \x01(\v2\x1a.waypoint.job.FilesRestoreR\arestore\"h\n" +
 	"\x06Access\x12\x16\n" +
 	"\x12ACCESS_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACCESS_LIST\x10\x01\x12\x0f\n" +
 	"\vACCESS_READ\x10\x02\x12\x10\n" +
 	"\fACCESS_WRITE\x10\x03\x12\x12\n" +
-	"\x0eACCESS_REPLACE\x10\x04\"\xdf\x02\n" +
+	"\x0eACCESS_REPLACE\x10\x04\"c\n" +
+	"\fFilesRestore\x12\x1e\n" +
+	"\ato_path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06toPath\x12\x1b\n" +
+	"\tto_volume\x18\x02 \x01(\tR\btoVolume\x12\x16\n" +
+	"\x06delete\x18\x03 \x01(\bR\x06delete\"\xd2\x03\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -2759,16 +3079,20 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\vstart_empty\x18\xf7\x04 \x01(\bR\n" +
 	"startEmpty\x12-\n" +
 	"\x12allow_missing_apps\x18\x82\x06 \x01(\bR\x10allowMissingApps\x126\n" +
-	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\"P\n" +
+	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\x124\n" +
+	"\arestore\x18\x84\a \x01(\v2\x19.waypoint.job.RestoreWorkR\arestore\x12\x15\n" +
+	"\x05exact\x18\x85\a \x01(\bR\x05exact\x12$\n" +
+	"\rkeeps_present\x18\x86\a \x01(\bR\fkeepsPresent\"P\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"STEP_FETCH\x10\x01\x12\x10\n" +
 	"\fSTEP_INSTALL\x10\x02\x12\x10\n" +
-	"\fSTEP_DISCARD\x10\x03\"J\n" +
+	"\fSTEP_DISCARD\x10\x03\"p\n" +
 	"\bForkWork\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
-	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xfa\x01\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12$\n" +
+	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\xfa\x01\n" +
 	"\vMachineWork\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
 	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\x12\x17\n" +
@@ -2980,7 +3304,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -2990,96 +3314,105 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(MachineWork_Action)(0),       // 5: waypoint.job.MachineWork.Action
 	(*Target)(nil),                // 6: waypoint.job.Target
 	(*Spec)(nil),                  // 7: waypoint.job.Spec
-	(*ImportWork)(nil),            // 8: waypoint.job.ImportWork
-	(*ImportedImage)(nil),         // 9: waypoint.job.ImportedImage
-	(*FilesWork)(nil),             // 10: waypoint.job.FilesWork
-	(*CheckpointWork)(nil),        // 11: waypoint.job.CheckpointWork
-	(*ForkWork)(nil),              // 12: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 13: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 14: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 15: waypoint.job.Lost
-	(*Stage)(nil),                 // 16: waypoint.job.Stage
-	(*Job)(nil),                   // 17: waypoint.job.Job
-	(*Report)(nil),                // 18: waypoint.job.Report
-	(*Input)(nil),                 // 19: waypoint.job.Input
-	(*Credential)(nil),            // 20: waypoint.job.Credential
-	(*Output)(nil),                // 21: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 22: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 23: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 24: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 25: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 26: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 27: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 28: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 29: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 30: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 31: waypoint.job.CancelResponse
-	nil,                           // 32: waypoint.job.Target.LabelsEntry
-	nil,                           // 33: waypoint.job.Spec.VariablesEntry
-	nil,                           // 34: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 35: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 37: waypoint.deployment.Fence
-	(*actorpb.Actor)(nil),         // 38: waypoint.actor.Actor
+	(*BackupWork)(nil),            // 8: waypoint.job.BackupWork
+	(*RestoreWork)(nil),           // 9: waypoint.job.RestoreWork
+	(*ImportWork)(nil),            // 10: waypoint.job.ImportWork
+	(*ImportedImage)(nil),         // 11: waypoint.job.ImportedImage
+	(*FilesWork)(nil),             // 12: waypoint.job.FilesWork
+	(*FilesRestore)(nil),          // 13: waypoint.job.FilesRestore
+	(*CheckpointWork)(nil),        // 14: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 15: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 16: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 17: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 18: waypoint.job.Lost
+	(*Stage)(nil),                 // 19: waypoint.job.Stage
+	(*Job)(nil),                   // 20: waypoint.job.Job
+	(*Report)(nil),                // 21: waypoint.job.Report
+	(*Input)(nil),                 // 22: waypoint.job.Input
+	(*Credential)(nil),            // 23: waypoint.job.Credential
+	(*Output)(nil),                // 24: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 25: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 26: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 27: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 28: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 29: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 30: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 31: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 32: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 33: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 34: waypoint.job.CancelResponse
+	nil,                           // 35: waypoint.job.Target.LabelsEntry
+	nil,                           // 36: waypoint.job.Spec.VariablesEntry
+	nil,                           // 37: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 38: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 40: waypoint.deployment.Fence
+	(backuppb.Reason)(0),          // 41: waypoint.backup.Reason
+	(*actorpb.Actor)(nil),         // 42: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	32, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	35, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	6,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	33, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	35, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	34, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	15, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	36, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	14, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	37, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	13, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	12, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	11, // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
-	10, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
-	8,  // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
-	9,  // 15: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
-	3,  // 16: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
-	4,  // 17: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	36, // 18: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 19: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	36, // 20: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 21: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	36, // 22: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	36, // 23: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 24: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 25: waypoint.job.Job.state:type_name -> waypoint.job.State
-	16, // 26: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	36, // 27: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	36, // 28: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	36, // 29: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	20, // 30: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	38, // 31: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	18, // 32: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	19, // 33: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	36, // 34: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 35: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	17, // 36: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	17, // 37: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 38: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	17, // 39: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	17, // 40: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	17, // 41: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	22, // 42: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	24, // 43: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	26, // 44: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	28, // 45: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	30, // 46: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	23, // 47: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	25, // 48: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	27, // 49: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	29, // 50: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	31, // 51: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	47, // [47:52] is the sub-list for method output_type
-	42, // [42:47] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	36, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	38, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	37, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	18, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	39, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	17, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	40, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	16, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	15, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	14, // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	12, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
+	10, // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
+	8,  // 15: waypoint.job.Spec.backup:type_name -> waypoint.job.BackupWork
+	41, // 16: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
+	39, // 17: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
+	11, // 18: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
+	3,  // 19: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	13, // 20: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
+	4,  // 21: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	9,  // 22: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
+	39, // 23: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 24: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	39, // 25: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 26: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	39, // 27: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	39, // 28: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 29: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 30: waypoint.job.Job.state:type_name -> waypoint.job.State
+	19, // 31: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	39, // 32: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	39, // 33: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	39, // 34: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	23, // 35: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	42, // 36: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	21, // 37: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	22, // 38: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	39, // 39: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 40: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	20, // 41: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	20, // 42: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 43: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	20, // 44: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	20, // 45: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	20, // 46: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	25, // 47: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	27, // 48: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	29, // 49: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	31, // 50: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	33, // 51: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	26, // 52: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	28, // 53: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	30, // 54: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	32, // 55: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	34, // 56: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	52, // [52:57] is the sub-list for method output_type
+	47, // [47:52] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -3093,7 +3426,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

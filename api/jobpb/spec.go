@@ -7,6 +7,9 @@ func (x *Spec) Verb() string {
 	if x.GetOperation() == Operation_OPERATION_ROLLBACK && len(x.GetDeploymentIds()) > 0 {
 		return "release"
 	}
+	if x.GetCheckpoint().GetRestore() != nil || x.GetFiles().GetRestore() != nil {
+		return "restore"
+	}
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(x.GetOperation().String(), "OPERATION_")), "_", " ")
 }
 
@@ -57,12 +60,12 @@ func (x *Spec) OccupiesSlot() bool { return !x.SavesCheckpoint() && !x.ServesFil
 func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRITE }
 
 // HasParts reports whether the job may submit parts.
-func (x *Spec) HasParts() bool { return x.has(hasParts) }
+func (x *Spec) HasParts() bool { return x.has(hasParts) || x.GetCheckpoint().GetRestore().GetFromBucket() }
 
 // IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.
 func (x *Spec) IsPart() bool { return x.GetOperation() == Operation_OPERATION_WORKSPACE_PART }
 
-// BacksUpWorkspace reports whether the job takes a checkpoint of its workspace, and saves it in the cluster's bucket.
+// BacksUpWorkspace reports whether the job makes a backup of its workspace, in the bucket or on the machines.
 func (x *Spec) BacksUpWorkspace() bool {
 	return x.GetOperation() == Operation_OPERATION_WORKSPACE_BACKUP
 }
@@ -75,10 +78,12 @@ func (x *Spec) SavesCheckpoint() bool {
 // Reverts reports whether the job undoes an atomic update that another job has left behind.
 func (x *Spec) Reverts() bool { return x.GetOperation() == Operation_OPERATION_REVERT }
 
-// KeepsCheckpoint reports whether the job takes a checkpoint before it changes its workspace, which outlives the job.
-func (x *Spec) KeepsCheckpoint() bool { return x.Deploys() || x.has(keepsCheckpoint) }
+// KeepsCheckpoint reports whether the job takes a checkpoint that the machines keep after the job has ended.
+func (x *Spec) KeepsCheckpoint() bool {
+	return x.Deploys() || x.has(keepsCheckpoint) || x.GetCheckpoint().GetKeepsPresent() || x.GetBackup().GetOnMachines()
+}
 
-// RollsBackData reports whether the job returns its workspace to the kept checkpoint that it names.
+// RollsBackData reports whether the job returns its workspace, or a part of it, within an atomic update.
 func (x *Spec) RollsBackData() bool { return x.GetOperation() == Operation_OPERATION_DATA_ROLLBACK }
 
 // AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.

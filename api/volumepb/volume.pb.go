@@ -228,10 +228,12 @@ func (x *Backups) GetSealedPasswords() [][]byte {
 
 // Contents is what the store had after the last backup.
 type Contents struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Bytes         uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the files in the newest backup
-	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"` // of backups
-	OldestAt      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Bytes    uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the files in the newest backup
+	Count    uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"` // of backups
+	OldestAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
+	// times has those of the newest backups of a block, oldest first. Runners before release 0.5 leave it empty.
+	Times         []*timestamppb.Timestamp `protobuf:"bytes,900,rep,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,6 +285,13 @@ func (x *Contents) GetCount() uint32 {
 func (x *Contents) GetOldestAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.OldestAt
+	}
+	return nil
+}
+
+func (x *Contents) GetTimes() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.Times
 	}
 	return nil
 }
@@ -1574,11 +1583,12 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\n" +
 	"sealed_key\x18\t \x01(\fR\tsealedKey\x12)\n" +
 	"\x10sealed_passwords\x18\n" +
-	" \x03(\fR\x0fsealedPasswords\"o\n" +
+	" \x03(\fR\x0fsealedPasswords\"\xa9\x01\n" +
 	"\bContents\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x127\n" +
-	"\toldest_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\boldestAt\"Z\n" +
+	"\toldest_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\boldestAt\x128\n" +
+	"\x05times\x18\x84\a \x03(\v2\x1a.google.protobuf.TimestampB\x05\x80\xe1\x18\xc8\x01R\x05times\"Z\n" +
 	"\x06Keeper\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12<\n" +
 	"\fbacked_up_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -1758,56 +1768,57 @@ var file_api_volumepb_volume_proto_depIdxs = []int32{
 	2,  // 7: waypoint.volume.Backups.contents:type_name -> waypoint.volume.Contents
 	3,  // 8: waypoint.volume.Backups.keepers:type_name -> waypoint.volume.Keeper
 	27, // 9: waypoint.volume.Contents.oldest_at:type_name -> google.protobuf.Timestamp
-	27, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
-	29, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
-	1,  // 12: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
-	30, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
-	26, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
-	4,  // 15: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
-	26, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
-	31, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
-	0,  // 18: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
-	24, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
-	29, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
-	1,  // 21: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
-	15, // 22: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
-	27, // 23: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
-	31, // 24: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	2,  // 25: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
-	16, // 26: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
-	29, // 27: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	29, // 28: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	23, // 29: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
-	32, // 30: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
-	5,  // 31: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 32: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 33: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 34: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 35: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	17, // 36: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	19, // 37: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	20, // 38: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	22, // 39: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	22, // 40: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	22, // 41: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
-	22, // 42: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
-	6,  // 43: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 44: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 45: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 46: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 47: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	18, // 48: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 49: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	21, // 50: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	22, // 51: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	22, // 52: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	22, // 53: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
-	22, // 54: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
-	43, // [43:55] is the sub-list for method output_type
-	31, // [31:43] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	27, // 10: waypoint.volume.Contents.times:type_name -> google.protobuf.Timestamp
+	27, // 11: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
+	29, // 12: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
+	1,  // 13: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
+	30, // 14: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
+	26, // 15: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
+	4,  // 16: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
+	26, // 17: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
+	31, // 18: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
+	0,  // 19: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
+	24, // 20: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
+	29, // 21: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
+	1,  // 22: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
+	15, // 23: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
+	27, // 24: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
+	31, // 25: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	2,  // 26: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
+	16, // 27: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
+	29, // 28: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	29, // 29: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	23, // 30: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
+	32, // 31: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
+	5,  // 32: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 33: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 34: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 35: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 36: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	17, // 37: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	19, // 38: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	20, // 39: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	22, // 40: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	22, // 41: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	22, // 42: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
+	22, // 43: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
+	6,  // 44: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 45: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 46: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 47: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 48: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	18, // 49: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 50: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	21, // 51: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	22, // 52: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	22, // 53: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	22, // 54: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
+	22, // 55: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
+	44, // [44:56] is the sub-list for method output_type
+	32, // [32:44] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }

@@ -195,7 +195,10 @@ type GetWorkResponse struct {
 	// passwords may open the repository of the volume that a part works on. The checkpoint has the key of its store.
 	Passwords []string `protobuf:"bytes,5,rep,name=passwords,proto3" json:"passwords,omitempty"`
 	// trial is true if the cluster must write to no bucket.
-	Trial         bool `protobuf:"varint,6,opt,name=trial,proto3" json:"trial,omitempty"`
+	Trial bool `protobuf:"varint,6,opt,name=trial,proto3" json:"trial,omitempty"`
+	// in_place is true for a restore within an atomic update. It has no record, and its checkpoint has only the parts that
+	// go back. Since node version 7.
+	InPlace       bool `protobuf:"varint,900,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -268,6 +271,13 @@ func (x *GetWorkResponse) GetPasswords() []string {
 func (x *GetWorkResponse) GetTrial() bool {
 	if x != nil {
 		return x.Trial
+	}
+	return false
+}
+
+func (x *GetWorkResponse) GetInPlace() bool {
+	if x != nil {
+		return x.InPlace
 	}
 	return false
 }
@@ -376,7 +386,7 @@ const file_api_workspacepb_restore_proto_rawDesc = "" +
 	"\x13ListBackupsResponse\x12A\n" +
 	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x10\n" +
-	"\x0eGetWorkRequest\"\xb7\x03\n" +
+	"\x0eGetWorkRequest\"\xd3\x03\n" +
 	"\x0fGetWorkResponse\x123\n" +
 	"\arestore\x18\x01 \x01(\v2\x19.waypoint.project.RestoreR\arestore\x12?\n" +
 	"\n" +
@@ -385,7 +395,8 @@ const file_api_workspacepb_restore_proto_rawDesc = "" +
 	"\avolumes\x18\x03 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12c\n" +
 	"\x10database_secrets\x18\x04 \x03(\v28.waypoint.workspace.GetWorkResponse.DatabaseSecretsEntryR\x0fdatabaseSecrets\x12\x1c\n" +
 	"\tpasswords\x18\x05 \x03(\tR\tpasswords\x12\x14\n" +
-	"\x05trial\x18\x06 \x01(\bR\x05trial\x1a^\n" +
+	"\x05trial\x18\x06 \x01(\bR\x05trial\x12\x1a\n" +
+	"\bin_place\x18\x84\a \x01(\bR\ainPlace\x1a^\n" +
 	"\x14DatabaseSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.waypoint.database.SecretsR\x05value:\x028\x01\"|\n" +

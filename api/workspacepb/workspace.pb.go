@@ -15,6 +15,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	backuppb "waypoint/api/backuppb"
+	checkpointpb "waypoint/api/checkpointpb"
 	databasepb "waypoint/api/databasepb"
 	_ "waypoint/api/policypb"
 	projectpb "waypoint/api/projectpb"
@@ -534,8 +535,10 @@ type GetSourcesResponse struct {
 	Sources []*Source              `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
 	// needs_checkpoint is true if the job copies the present data of several volumes and databases. Since node version 6.
 	NeedsCheckpoint bool `protobuf:"varint,600,opt,name=needs_checkpoint,json=needsCheckpoint,proto3" json:"needs_checkpoint,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// checkpoint is the kept one that the job names, without its secrets. Since node version 7.
+	Checkpoint    *checkpointpb.Checkpoint `protobuf:"bytes,900,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSourcesResponse) Reset() {
@@ -582,11 +585,19 @@ func (x *GetSourcesResponse) GetNeedsCheckpoint() bool {
 	return false
 }
 
+func (x *GetSourcesResponse) GetCheckpoint() *checkpointpb.Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
 // Source is a database of the workspace that a job forks.
 type Source struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        *databasepb.Status     `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
 	Store         *backuppb.Store        `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"` // only the secrets, and only if the job goes back to a time
+	Name          string                 `protobuf:"bytes,900,opt,name=name,proto3" json:"name,omitempty"` // of the copy; empty: that of the source
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -633,6 +644,13 @@ func (x *Source) GetStore() *backuppb.Store {
 		return x.Store
 	}
 	return nil
+}
+
+func (x *Source) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 type FinishForkRequest struct {
@@ -783,7 +801,7 @@ var File_api_workspacepb_workspace_proto protoreflect.FileDescriptor
 
 const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"\n" +
-	"\x1fapi/workspacepb/workspace.proto\x12\x12waypoint.workspace\x1a\x19api/backuppb/backup.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\"\x89\x03\n" +
+	"\x1fapi/workspacepb/workspace.proto\x12\x12waypoint.workspace\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\"\x89\x03\n" +
 	"\bContents\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\x12\x18\n" +
@@ -815,13 +833,17 @@ const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"\x14CopySettingsResponse\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\tR\x04next\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x13\n" +
-	"\x11GetSourcesRequest\"v\n" +
+	"\x11GetSourcesRequest\"\xb8\x01\n" +
 	"\x12GetSourcesResponse\x124\n" +
 	"\asources\x18\x01 \x03(\v2\x1a.waypoint.workspace.SourceR\asources\x12*\n" +
-	"\x10needs_checkpoint\x18\xd8\x04 \x01(\bR\x0fneedsCheckpoint\"i\n" +
+	"\x10needs_checkpoint\x18\xd8\x04 \x01(\bR\x0fneedsCheckpoint\x12@\n" +
+	"\n" +
+	"checkpoint\x18\x84\a \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +
+	"checkpoint\"~\n" +
 	"\x06Source\x121\n" +
 	"\x06status\x18\x01 \x01(\v2\x19.waypoint.database.StatusR\x06status\x12,\n" +
-	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x13\n" +
+	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12\x13\n" +
+	"\x04name\x18\x84\a \x01(\tR\x04name\"\x13\n" +
 	"\x11FinishForkRequest\"\x14\n" +
 	"\x12FinishForkResponse\"\x0f\n" +
 	"\rForgetRequest\"\x10\n" +
@@ -857,26 +879,27 @@ func file_api_workspacepb_workspace_proto_rawDescGZIP() []byte {
 
 var file_api_workspacepb_workspace_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_api_workspacepb_workspace_proto_goTypes = []any{
-	(*Contents)(nil),             // 0: waypoint.workspace.Contents
-	(*Backups)(nil),              // 1: waypoint.workspace.Backups
-	(*InspectRequest)(nil),       // 2: waypoint.workspace.InspectRequest
-	(*InspectResponse)(nil),      // 3: waypoint.workspace.InspectResponse
-	(*BeginForkRequest)(nil),     // 4: waypoint.workspace.BeginForkRequest
-	(*BeginForkResponse)(nil),    // 5: waypoint.workspace.BeginForkResponse
-	(*CopySettingsRequest)(nil),  // 6: waypoint.workspace.CopySettingsRequest
-	(*CopySettingsResponse)(nil), // 7: waypoint.workspace.CopySettingsResponse
-	(*GetSourcesRequest)(nil),    // 8: waypoint.workspace.GetSourcesRequest
-	(*GetSourcesResponse)(nil),   // 9: waypoint.workspace.GetSourcesResponse
-	(*Source)(nil),               // 10: waypoint.workspace.Source
-	(*FinishForkRequest)(nil),    // 11: waypoint.workspace.FinishForkRequest
-	(*FinishForkResponse)(nil),   // 12: waypoint.workspace.FinishForkResponse
-	(*ForgetRequest)(nil),        // 13: waypoint.workspace.ForgetRequest
-	(*ForgetResponse)(nil),       // 14: waypoint.workspace.ForgetResponse
-	(*projectpb.Fork)(nil),       // 15: waypoint.project.Fork
-	(*projectpb.Restore)(nil),    // 16: waypoint.project.Restore
-	(*projectpb.Import)(nil),     // 17: waypoint.project.Import
-	(*databasepb.Status)(nil),    // 18: waypoint.database.Status
-	(*backuppb.Store)(nil),       // 19: waypoint.backup.Store
+	(*Contents)(nil),                // 0: waypoint.workspace.Contents
+	(*Backups)(nil),                 // 1: waypoint.workspace.Backups
+	(*InspectRequest)(nil),          // 2: waypoint.workspace.InspectRequest
+	(*InspectResponse)(nil),         // 3: waypoint.workspace.InspectResponse
+	(*BeginForkRequest)(nil),        // 4: waypoint.workspace.BeginForkRequest
+	(*BeginForkResponse)(nil),       // 5: waypoint.workspace.BeginForkResponse
+	(*CopySettingsRequest)(nil),     // 6: waypoint.workspace.CopySettingsRequest
+	(*CopySettingsResponse)(nil),    // 7: waypoint.workspace.CopySettingsResponse
+	(*GetSourcesRequest)(nil),       // 8: waypoint.workspace.GetSourcesRequest
+	(*GetSourcesResponse)(nil),      // 9: waypoint.workspace.GetSourcesResponse
+	(*Source)(nil),                  // 10: waypoint.workspace.Source
+	(*FinishForkRequest)(nil),       // 11: waypoint.workspace.FinishForkRequest
+	(*FinishForkResponse)(nil),      // 12: waypoint.workspace.FinishForkResponse
+	(*ForgetRequest)(nil),           // 13: waypoint.workspace.ForgetRequest
+	(*ForgetResponse)(nil),          // 14: waypoint.workspace.ForgetResponse
+	(*projectpb.Fork)(nil),          // 15: waypoint.project.Fork
+	(*projectpb.Restore)(nil),       // 16: waypoint.project.Restore
+	(*projectpb.Import)(nil),        // 17: waypoint.project.Import
+	(*checkpointpb.Checkpoint)(nil), // 18: waypoint.checkpoint.Checkpoint
+	(*databasepb.Status)(nil),       // 19: waypoint.database.Status
+	(*backuppb.Store)(nil),          // 20: waypoint.backup.Store
 }
 var file_api_workspacepb_workspace_proto_depIdxs = []int32{
 	15, // 0: waypoint.workspace.Contents.fork:type_name -> waypoint.project.Fork
@@ -885,25 +908,26 @@ var file_api_workspacepb_workspace_proto_depIdxs = []int32{
 	0,  // 3: waypoint.workspace.InspectResponse.contents:type_name -> waypoint.workspace.Contents
 	1,  // 4: waypoint.workspace.InspectResponse.backups:type_name -> waypoint.workspace.Backups
 	10, // 5: waypoint.workspace.GetSourcesResponse.sources:type_name -> waypoint.workspace.Source
-	18, // 6: waypoint.workspace.Source.status:type_name -> waypoint.database.Status
-	19, // 7: waypoint.workspace.Source.store:type_name -> waypoint.backup.Store
-	2,  // 8: waypoint.workspace.WorkspaceService.Inspect:input_type -> waypoint.workspace.InspectRequest
-	4,  // 9: waypoint.workspace.WorkspaceService.BeginFork:input_type -> waypoint.workspace.BeginForkRequest
-	6,  // 10: waypoint.workspace.WorkspaceService.CopySettings:input_type -> waypoint.workspace.CopySettingsRequest
-	8,  // 11: waypoint.workspace.WorkspaceService.GetSources:input_type -> waypoint.workspace.GetSourcesRequest
-	11, // 12: waypoint.workspace.WorkspaceService.FinishFork:input_type -> waypoint.workspace.FinishForkRequest
-	13, // 13: waypoint.workspace.WorkspaceService.Forget:input_type -> waypoint.workspace.ForgetRequest
-	3,  // 14: waypoint.workspace.WorkspaceService.Inspect:output_type -> waypoint.workspace.InspectResponse
-	5,  // 15: waypoint.workspace.WorkspaceService.BeginFork:output_type -> waypoint.workspace.BeginForkResponse
-	7,  // 16: waypoint.workspace.WorkspaceService.CopySettings:output_type -> waypoint.workspace.CopySettingsResponse
-	9,  // 17: waypoint.workspace.WorkspaceService.GetSources:output_type -> waypoint.workspace.GetSourcesResponse
-	12, // 18: waypoint.workspace.WorkspaceService.FinishFork:output_type -> waypoint.workspace.FinishForkResponse
-	14, // 19: waypoint.workspace.WorkspaceService.Forget:output_type -> waypoint.workspace.ForgetResponse
-	14, // [14:20] is the sub-list for method output_type
-	8,  // [8:14] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	18, // 6: waypoint.workspace.GetSourcesResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	19, // 7: waypoint.workspace.Source.status:type_name -> waypoint.database.Status
+	20, // 8: waypoint.workspace.Source.store:type_name -> waypoint.backup.Store
+	2,  // 9: waypoint.workspace.WorkspaceService.Inspect:input_type -> waypoint.workspace.InspectRequest
+	4,  // 10: waypoint.workspace.WorkspaceService.BeginFork:input_type -> waypoint.workspace.BeginForkRequest
+	6,  // 11: waypoint.workspace.WorkspaceService.CopySettings:input_type -> waypoint.workspace.CopySettingsRequest
+	8,  // 12: waypoint.workspace.WorkspaceService.GetSources:input_type -> waypoint.workspace.GetSourcesRequest
+	11, // 13: waypoint.workspace.WorkspaceService.FinishFork:input_type -> waypoint.workspace.FinishForkRequest
+	13, // 14: waypoint.workspace.WorkspaceService.Forget:input_type -> waypoint.workspace.ForgetRequest
+	3,  // 15: waypoint.workspace.WorkspaceService.Inspect:output_type -> waypoint.workspace.InspectResponse
+	5,  // 16: waypoint.workspace.WorkspaceService.BeginFork:output_type -> waypoint.workspace.BeginForkResponse
+	7,  // 17: waypoint.workspace.WorkspaceService.CopySettings:output_type -> waypoint.workspace.CopySettingsResponse
+	9,  // 18: waypoint.workspace.WorkspaceService.GetSources:output_type -> waypoint.workspace.GetSourcesResponse
+	12, // 19: waypoint.workspace.WorkspaceService.FinishFork:output_type -> waypoint.workspace.FinishForkResponse
+	14, // 20: waypoint.workspace.WorkspaceService.Forget:output_type -> waypoint.workspace.ForgetResponse
+	15, // [15:21] is the sub-list for method output_type
+	9,  // [9:15] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_api_workspacepb_workspace_proto_init() }
