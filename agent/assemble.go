@@ -40,6 +40,7 @@ import (
 	rpcdeployment "waypoint/rpc/deployment"
 	rpcentrypoint "waypoint/rpc/entrypoint"
 	rpcexec "waypoint/rpc/exec"
+	rpchistory "waypoint/rpc/history"
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
 	rpcjob "waypoint/rpc/job"
@@ -341,6 +342,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Logger:  a.logger.Named("upload"),
 		}),
 		rpcbackup.New(rpcbackup.Config{State: replicated, Now: now}),
+		rpchistory.New(rpchistory.Config{State: replicated, Now: now}),
 		rpcvolume.New(rpcvolume.Config{
 			State:   replicated,
 			Keyring: keyring,

@@ -11,7 +11,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/internal/backup"
 )
 
 // This file has the state machine's part in saving checkpoints in the cluster's bucket.
@@ -21,17 +20,26 @@ func checkBackupJob(o *op, spec *jobpb.Spec) error {
 	if spec.GetApp() != "" || spec.GetVolume() != "" || spec.GetCheckpoint() != nil {
 		return errs.New(errs.Invalid, "a backup is of a whole workspace: leave out the app, the volume and the checkpoint")
 	}
+	isOnMachines := spec.GetBackup().GetOnMachines() && o.active(nodeVersion7)
 	// A restore runs the images of a checkpoint as root, and the job's key can delete the volumes' backups.
-	if o.hasLimitedToken() && spec.GetTarget().GetRunnerId() != "" {
+	if o.hasLimitedToken() && spec.GetTarget().GetRunnerId() != "" && !isOnMachines {
 		return errs.New(errs.PermissionDenied, "a limited token cannot back up a workspace on a runner of its choice: "+
 			`ask an admin to start "waypoint runner agent"`)
 	}
-	if obstacle := o.BackupRefusal(state.WorkspaceOf(spec)); obstacle != "" {
+	obstacle := o.BackupRefusal(state.WorkspaceOf(spec))
+	if isOnMachines {
+		obstacle = o.Obstacle(state.WorkspaceOf(spec), state.ActionBackUp).GetReason()
+	}
+	if obstacle != "" {
 		return errs.New(errs.Conflict, "%s", obstacle)
 	}
 	if o.WorkspaceContents(spec.GetProject(), spec.GetWorkspace()).IsEmpty() {
 		return errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`,
 			spec.GetProject(), spec.GetWorkspace())
+	}
+	if isOnMachines && !state.HasInstant(o.DraftCheckpoint(spec.GetProject(), spec.GetWorkspace())) {
+		return errs.New(errs.Conflict, "the machines keep backups only of volumes with copies and of PostgreSQL, and "+
+			`workspace %s has neither: run "waypoint backup setup s3://BUCKET/PATH"`, spec.GetWorkspace())
 	}
 	return nil
 }
@@ -100,6 +108,9 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 	row.Images = c.GetRequest().GetImages()
 	row.Folder = o.Bucket().GetFolder()
 	row.SavedAt = o.now
+	if o.active(nodeVersion7) {
+		markShrinking(o, row)
+	}
 	state.Put(o.WriteTx, row)
 	thinCheckpoints(o, row.GetProject(), row.GetWorkspace())
 	return done(row.GetId()), nil
@@ -127,12 +138,22 @@ func finishVolumes(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.Fi
 
 // finishDatabases notes the repositories of a checkpoint's databases. Each must have had a full backup at the time.
 func finishDatabases(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.FinishRequest) error {
+	hasFailed := func(db *checkpointpb.Database) bool {
+		return slices.Contains(request.GetFailedDatabases(), db.GetName()) || db.GetFailure() != ""
+	}
+	row.Databases = slices.DeleteFunc(row.Databases, func(db *checkpointpb.Database) bool {
+		isDispensable := o.active(nodeVersion7) && db.GetRecord().IsFormer() && hasFailed(db)
+		if isDispensable {
+			row.LeftOut = append(row.LeftOut, "database "+db.GetName()+" (no app uses it, and its backup has failed)")
+		}
+		return isDispensable
+	})
 	for _, db := range row.GetDatabases() {
 		spec := db.GetRecord().GetSpec()
 		switch {
 		case spec.GetLeftOut():
 			continue
-		case slices.Contains(request.GetFailedDatabases(), db.GetName()) || db.GetFailure() != "":
+		case hasFailed(db):
 			markPartial(row, "database "+db.GetName())
 			continue
 		case spec.Location() == "" || db.GetRecord().GetBackups().GetFullAt() == nil:
@@ -149,18 +170,6 @@ func finishDatabases(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.
 func markPartial(row *checkpointpb.Checkpoint, failed string) {
 	row.Partial = true
 	row.LeftOut = append(row.LeftOut, failed+" (its backup has failed)")
-}
-
-// thinCheckpoints deletes the surplus checkpoints of a workspace. Later backups delete restic's snapshots of them.
-func thinCheckpoints(o *op, project, workspace string) {
-	saved := slices.DeleteFunc(o.Checkpoints(project, workspace), func(c *checkpointpb.Checkpoint) bool {
-		return c.GetSavedAt() == nil
-	})
-	for _, c := range backup.Thin(saved, o.Bucket().GetManifestCheckpoints(), o.CheckpointRetention(project, workspace)) {
-		if !o.RestoreNeeds(c) {
-			deleteCheckpoint(o, c)
-		}
-	}
 }
 
 // checkpointsForget deletes saved checkpoints at a user's request.
@@ -217,9 +226,12 @@ func volumesLeaveOut(o *op, c *commandpb.VolumesLeaveOut) (*commandpb.Result, er
 }
 
 // dropEarlierBackups keeps hourly backups from filling the list of jobs. When a backup has ended, it deletes the earlier
-// scheduled ones of the workspace, and all parts but those that explain its failure.
+// scheduled ones of the workspace, and all parts but those that explain its failure. Only a backup of the present state
+// to the cluster's own place does that, because the status shows the failure of the last such job.
 func dropEarlierBackups(o *op, ended *jobpb.Job) {
-	if !ended.GetSpec().BacksUpWorkspace() {
+	work := ended.GetSpec().GetBackup()
+	isBesideBucket := work.GetCopyOf() != "" || (work.GetOnMachines() && o.Bucket() != nil)
+	if !ended.GetSpec().BacksUpWorkspace() || isBesideBucket {
 		return
 	}
 	for _, job := range o.JobsOfProject(ended.GetSpec().GetProject()) {

@@ -90,6 +90,9 @@ func repeatsRestore(o *op, spec, earlier *jobpb.Spec) bool {
 	work := proto.CloneOf(spec.GetCheckpoint())
 	if continuesRestore(o, spec) {
 		work.Replace = earlier.GetCheckpoint().GetReplace()
+		work.KeepsPresent = earlier.GetCheckpoint().GetKeepsPresent()
+		work.Exact = earlier.GetCheckpoint().GetExact()
+		work.Restore = earlier.GetCheckpoint().GetRestore()
 	}
 	return proto.Equal(work, earlier.GetCheckpoint())
 }
@@ -178,12 +181,13 @@ func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.Restore, error) {
 	project, workspace, work := c.GetProject(), job.GetSpec().GetWorkspace(), job.GetSpec().GetCheckpoint()
 	old := o.WorkspaceRestore(project, workspace)
+	isChosen := work.GetExact() && o.active(nodeVersion7)
 	r := &projectpb.Restore{
 		Workspace:     workspace,
 		Phase:         projectpb.Restore_PHASE_INCOMPLETE,
 		Id:            job.GetId(),
 		CheckpointId:  c.GetId(),
-		Newest:        work.GetNewest() || hasOnlyLostDatabases(o, c),
+		Newest:        work.GetNewest() || (!isChosen && hasOnlyLostDatabases(o, c)),
 		LostVolumes:   old.GetLostVolumes(),
 		LostDatabases: old.GetLostDatabases(),
 	}

@@ -21,6 +21,9 @@ import (
 
 // restoreAdvance records a restored volume, or the next phase. A phase that has passed changes nothing.
 func restoreAdvance(o *op, command *commandpb.RestoreAdvance) (*commandpb.Result, error) {
+	if whole := o.WholeOf(o.caller.job); whole.RollsBackData() && whole.GetCheckpoint().GetRestore().GetFromBucket() {
+		return recordRecreatedVolume(o, whole.GetCheckpoint().GetRestore(), command.GetRequest().GetVolume())
+	}
 	r := proto.CloneOf(o.RestoreMadeBy(o.caller.job))
 	c := o.Checkpoint(r.GetCheckpointId())
 	if c == nil {

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
@@ -14,6 +16,9 @@ import (
 
 // bucketSet gives the cluster a bucket, or changes how it is reached. With another folder, the backups begin anew.
 func bucketSet(o *op, c *commandpb.BucketSet) (*commandpb.Result, error) {
+	if c.GetSchedule() != nil && o.active(nodeVersion7) {
+		return setSchedule(o, c.GetSchedule())
+	}
 	given := c.GetSettings()
 	old := o.Bucket()
 	isNew := given.GetFolder() != old.GetFolder()
@@ -28,6 +33,7 @@ func bucketSet(o *op, c *commandpb.BucketSet) (*commandpb.Result, error) {
 	row := proto.CloneOf(old)
 	if isNew {
 		row = &bucketpb.Settings{Folder: given.GetFolder(), Recipient: given.GetRecipient(), CreatedAt: o.now}
+		row.Schedule = old.GetSchedule()
 	}
 	row.Store = given.GetStore()
 	row.SealedSecrets = given.GetSealedSecrets()
@@ -36,6 +42,19 @@ func bucketSet(o *op, c *commandpb.BucketSet) (*commandpb.Result, error) {
 	if isNew {
 		forgetSavedCheckpoints(o)
 	}
+	return done(row.GetFolder()), nil
+}
+
+func setSchedule(o *op, given *bucketpb.Schedule) (*commandpb.Result, error) {
+	row := proto.CloneOf(o.Bucket())
+	if row == nil {
+		return nil, errs.New(errs.Conflict, "%s", o.BucketObstacle())
+	}
+	row.Schedule = &bucketpb.Schedule{
+		Every:   cmp.Or(given.GetEvery(), row.GetSchedule().GetEvery()),
+		MinKeep: cmp.Or(given.GetMinKeep(), row.GetSchedule().GetMinKeep()),
+	}
+	state.Put(o.WriteTx, row)
 	return done(row.GetFolder()), nil
 }
 
@@ -106,7 +125,8 @@ func checkOrigin(o *op, db *databasepb.Database) error {
 
 	job := o.caller.job
 	restores := job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_RESTORE
-	if !restores && isOfFormerProject(o, ref.GetProject(), store) {
+	isAuthorized := restores || job.GetSpec().GetCheckpoint().GetRestore().GetFromBucket() // by checkMayRestore
+	if !isAuthorized && isOfFormerProject(o, ref.GetProject(), store) {
 		return errs.New(errs.PermissionDenied, "%q has the backups of a destroyed project: "+
 			`ask an admin to run "waypoint backup restore"`, store.Location())
 	}

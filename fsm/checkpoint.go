@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -21,6 +24,9 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	job := o.caller.job
 	row := proto.CloneOf(c.GetCheckpoint())
 	source := state.CheckpointSource(job.GetSpec())
+	if job.GetSpec().GetBackup().GetCopyOf() != "" || (job.GetSpec().RestoresWorkspace() && !o.active(nodeVersion7)) {
+		source = ""
+	}
 	switch {
 	case source == "" || row.GetWorkspace() != source || row.GetProject() != job.GetSpec().GetProject():
 		return nil, errs.New(errs.PermissionDenied, "only a job that backs up, forks or changes a workspace takes its checkpoints")
@@ -44,6 +50,9 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 		releaseCheckpointOf(o, job)
 	}
 	row.JobId = job.GetId()
+	if o.active(nodeVersion7) {
+		row.Reason, row.Target = reasonOf(job)
+	}
 	for _, app := range row.GetApps() {
 		app.HasRecipe = o.Recipe(app.GetDeploymentId()) != nil // The deployment may have been destroyed since the pause.
 	}
@@ -67,6 +76,21 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	return done(row.GetId()), nil
 }
 
+// reasonOf returns why a job takes a checkpoint, and what a restore changes afterward.
+func reasonOf(job *jobpb.Job) (_ backuppb.Reason, target string) {
+	spec := job.GetSpec()
+	restore := spec.GetCheckpoint().GetRestore()
+	switch {
+	case restore != nil || spec.RestoresWorkspace():
+		return backuppb.Reason_REASON_RESTORE, cmp.Or(restore.GetVolume(), restore.GetDatabase())
+	case !spec.BacksUpWorkspace():
+		return backuppb.Reason_REASON_UNSPECIFIED, ""
+	case job.GetCreatedBy() == "":
+		return cmp.Or(spec.GetBackup().GetReason(), backuppb.Reason_REASON_SCHEDULE), ""
+	}
+	return cmp.Or(spec.GetBackup().GetReason(), backuppb.Reason_REASON_REQUEST), spec.GetBackup().GetTarget()
+}
+
 // addCheckpointSnapshot gives a round a name. Without a round, it asks the volume's writer for one.
 func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpointpb.Volume, round *copiespb.Round) error {
 	v := proto.CloneOf(o.CopiesNamed(c.GetProject(), c.GetWorkspace(), volume.GetName()))
@@ -79,11 +103,18 @@ func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpoint
 		snapshot.Kind = copiespb.Snapshot_KIND_BACKUP
 	case c.GetKept().GetUndo():
 		snapshot.Kind = copiespb.Snapshot_KIND_RESTORE
+	case c.GetReason() == backuppb.Reason_REASON_SCHEDULE:
+		snapshot.Kind = copiespb.Snapshot_KIND_SCHEDULE
+	case c.GetReason() == backuppb.Reason_REASON_REQUEST:
+		snapshot.Kind = copiespb.Snapshot_KIND_REQUEST
 	default:
 		snapshot.Kind = copiespb.Snapshot_KIND_DEPLOYMENT
 	}
 	if err := addSnapshot(o, v, snapshot); err != nil {
 		return err
+	}
+	if c.GetKept() != nil && o.active(nodeVersion7) {
+		volume.Bytes = v.Bytes()
 	}
 	putCopies(o, v)
 	return nil

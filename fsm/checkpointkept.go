@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -18,7 +19,7 @@ import (
 	"waypoint/fsm/state/handover"
 )
 
-// This file keeps the checkpoints that jobs take before they change a workspace, for as long as it may return to them.
+// This file keeps the checkpoints that jobs take before they change a workspace, and those of backups on the machines.
 
 const (
 	// keptCheckpoints is how many checkpoints a workspace keeps, beside those that are in use.
@@ -43,9 +44,17 @@ func beginChange(o *op, job *jobpb.Job) (*checkpointpb.Kept, error) {
 	default:
 		endChange(o, last, checkpointpb.Kept_OUTCOME_FAILED)
 	}
-	kept := &checkpointpb.Kept{Verb: spec.Verb(), Undo: spec.RollsBackData()}
-	if all := state.KeptCheckpoints(o.Tx, spec.GetProject(), spec.GetWorkspace()); len(all) > 0 {
-		kept.AfterFailure = all[0].GetKept().HasFailed()
+	reason, _ := reasonOf(job)
+	kept := &checkpointpb.Kept{
+		Verb:       spec.Verb(),
+		Undo:       spec.RollsBackData() || reason == backuppb.Reason_REASON_RESTORE,
+		Standalone: spec.BacksUpWorkspace(),
+	}
+	for _, earlier := range state.KeptCheckpoints(o.Tx, spec.GetProject(), spec.GetWorkspace()) {
+		if !earlier.GetKept().GetStandalone() {
+			kept.AfterFailure = earlier.GetKept().HasFailed()
+			break
+		}
 	}
 	return kept, nil
 }
@@ -85,6 +94,8 @@ func endChangeOf(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) {
 	case !c.GetKept().IsOpen() || isOfUpdate(o, c):
 	case job.GetState() == jobpb.State_STATE_SUCCEEDED:
 		endChange(o, c, checkpointpb.Kept_OUTCOME_SUCCEEDED)
+	case c.GetKept().GetStandalone():
+		discardCheckpoint(o, c)
 	default:
 		endChange(o, c, checkpointpb.Kept_OUTCOME_FAILED)
 	}
@@ -111,8 +122,15 @@ func endChange(o *op, c *checkpointpb.Checkpoint, outcome checkpointpb.Kept_Outc
 	row.Kept.Outcome = outcome
 	state.Put(o.WriteTx, row)
 
+	expireOnMachines(o, c.GetProject(), c.GetWorkspace())
+	changes := state.RollbackCheckpoints(o.Tx, c.GetProject(), c.GetWorkspace())
+	var isWayBack map[string]bool
+	if o.active(nodeVersion7) {
+		isUpdate := func(old *checkpointpb.Checkpoint) bool { return !old.GetKept().GetUndo() }
+		isWayBack = stillRequested(o, slices.DeleteFunc(slices.Clone(changes), isUpdate))
+	}
 	var good, failures int
-	for _, old := range state.KeptCheckpoints(o.Tx, c.GetProject(), c.GetWorkspace()) {
+	for _, old := range changes {
 		var isSurplus bool
 		if old.GetKept().IsRepeatedFailure() {
 			failures++
@@ -121,7 +139,7 @@ func endChange(o *op, c *checkpointpb.Checkpoint, outcome checkpointpb.Kept_Outc
 			good++
 			isSurplus = good > keptCheckpoints
 		}
-		if isSurplus && jobNeedingCheckpoint(o, old) == "" {
+		if isSurplus && !isWayBack[old.GetId()] && jobNeedingCheckpoint(o, old) == "" {
 			expireCheckpoint(o, old)
 		}
 	}
@@ -136,7 +154,13 @@ func isOfUpdate(o *op, c *checkpointpb.Checkpoint) bool {
 func jobNeedingCheckpoint(o *op, c *checkpointpb.Checkpoint) string {
 	for _, job := range o.UnfinishedJobs(c.GetProject(), c.GetWorkspace()) {
 		makesChange := c.GetKept().IsOpen() && job.GetId() == c.GetJobId()
-		if makesChange || job.GetSpec().GetCheckpoint().GetId() == c.GetId() {
+		spec := job.GetSpec()
+		if makesChange || spec.GetCheckpoint().GetId() == c.GetId() || spec.GetBackup().GetCopyOf() == c.GetId() {
+			return job.GetId()
+		}
+	}
+	for _, job := range o.JobsOfProject(c.GetProject()) {
+		if job.GetSpec().GetFork().GetCheckpointId() == c.GetId() && !state.JobEnded(job) {
 			return job.GetId()
 		}
 	}
@@ -169,7 +193,11 @@ func expireCheckpoints(o *op, project, workspace string) {
 	}
 }
 
+// dropSnapshots leaves those of a copy to its original.
 func dropSnapshots(o *op, c *checkpointpb.Checkpoint) {
+	if c.GetOriginal() != nil {
+		return
+	}
 	editSnapshots(o, c, func(*copiespb.Volume, *copiespb.Snapshot) bool { return false })
 }
 
@@ -197,6 +225,9 @@ func editSnapshots(o *op, c *checkpointpb.Checkpoint, edit func(*copiespb.Volume
 // checkDataRollback refuses a rollback to anything but a whole checkpoint of the job's workspace. The job opens
 // recipes, so its submitter needs the rights for the restore of a backup.
 func checkDataRollback(o *op, spec *jobpb.Spec) error {
+	if spec.GetCheckpoint().GetRestore() != nil && o.active(nodeVersion7) {
+		return checkRestoreInPlace(o, spec)
+	}
 	name := "checkpoint " + spec.GetCheckpoint().GetId()
 	c := o.Checkpoint(spec.GetCheckpoint().GetId())
 	if c.GetKept() == nil || c.GetProject() != spec.GetProject() || c.GetWorkspace() != spec.GetWorkspace() {

@@ -273,6 +273,7 @@ func copiesSnapshot(o *op, c *commandpb.CopiesSnapshot) (*commandpb.Result, erro
 
 // addSnapshot adds a snapshot of the calling job to a volume. It changes both.
 func addSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) error {
+	makeRoomForSnapshot(o, v)
 	if len(v.GetSnapshots()) >= maxSnapshots {
 		return errs.New(errs.Exhausted, "volume %s has %d snapshots, and gets no more until a job has ended",
 			v.GetName(), len(v.GetSnapshots()))

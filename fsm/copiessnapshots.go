@@ -49,7 +49,9 @@ func jobNeeding(o *op, v *copiespb.Volume) handover.JobNeeding {
 			fork := job.GetSpec().GetFork()
 			mayChoose := fork.GetFrom() == v.GetWorkspace() && fork.GetAt() != nil &&
 				!s.GetCreatedAt().AsTime().After(fork.GetAt().AsTime())
-			if (mayChoose || job.GetId() == s.GetJobId()) && !state.JobEnded(job) {
+			work := job.GetSpec().GetCheckpoint()
+			restoresIt := work.GetRestore() != nil && work.GetId() == s.GetId()
+			if (mayChoose || restoresIt || job.GetId() == s.GetJobId()) && !state.JobEnded(job) {
 				return job.GetId()
 			}
 		}

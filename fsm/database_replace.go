@@ -39,6 +39,9 @@ func databaseReplace(o *op, c *commandpb.DatabaseReplace) (*commandpb.Result, er
 		successor.Spec.Replaced = former.IsFormer()
 		former.Spec.Replaced = true
 	}
+	if o.active(nodeVersion7) {
+		noteReplacement(o, former, successor)
+	}
 	name := former.Name()
 	renameDatabase(o, former, c.GetFormerName(), successor.GetId())
 	renameDatabase(o, successor, name, former.GetId())

@@ -93,6 +93,12 @@ func checkForkSource(o *op, spec *jobpb.Spec) error {
 	if spec.GetFork().GetAt() != nil && o.IsDisposable(project, from) {
 		return errs.New(errs.Invalid, "workspace %s is a fork or a preview, and so has no backups: leave out -at", from)
 	}
+	if id := spec.GetFork().GetCheckpointId(); id != "" && o.active(nodeVersion7) {
+		c := o.Checkpoint(id)
+		if c.GetKept() == nil || c.GetProject() != project || c.GetWorkspace() != from {
+			return notFound("backup " + id)
+		}
+	}
 	var own []state.Condition
 	if spec.GetImport() != nil { // The trial of an import stays offline, and its user knows what it lacks.
 		own = append(own, state.Importing)

@@ -48,7 +48,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		}
 		return unchanged(c.GetId()), nil
 	}
-	if err := cmp.Or(checkRemovesTest(o, c.GetSpec()), checkJobConditions(o, c.GetSpec())); err != nil {
+	if err := cmp.Or(checkRemovesTest(o, c.GetSpec()), checkJobConditions(o, c.GetSpec()), checkAfter(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
 	if err := admitToPreview(o, c); err != nil {
@@ -68,6 +68,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		Confined:  isCausedByLimitedToken(o, c.GetSpec()),
 	}
 	if err := beginRestore(o, row); err != nil {
+		return nil, err
+	}
+	if err := beginCopy(o, row); err != nil {
 		return nil, err
 	}
 	if err := admitToRehearsal(o, c.GetSpec()); err != nil {

@@ -29,7 +29,8 @@ func checkPart(o *op, spec *jobpb.Spec) error {
 		allowed.Fork = whole.GetFork()
 		allowed.Volume = spec.GetVolume()
 	}
-	if whole.RestoresWorkspace() && spec.GetVolume() != "" && o.active(nodeVersion6) {
+	restores := whole.RestoresWorkspace() || (whole.GetCheckpoint().GetRestore().GetFromBucket() && o.active(nodeVersion7))
+	if restores && spec.GetVolume() != "" && o.active(nodeVersion6) {
 		allowed.Checkpoint = &jobpb.CheckpointWork{Id: whole.GetCheckpoint().GetId(), Step: spec.GetCheckpoint().GetStep()}
 		allowed.Volume = spec.GetVolume()
 	}

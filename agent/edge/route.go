@@ -123,6 +123,8 @@ func (e *Edge) findRoute(name string) *route {
 	// A name in the cluster's domain leads only to a deployment that wants such a name.
 	inClusterDomain := state.IsLabel(hostname.GetName()) && r.path == ""
 	switch {
+	case d == nil && !r.numbered && tx.WorkspaceRestore(ref.GetProject(), ref.GetWorkspace()).IsUnfinished():
+		r.problem = inMaintenance(name)
 	case d == nil || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
 		r.problem = noDeployment(name, sequence)
 	case inClusterDomain && !state.HasHostname(d), !state.Served(d), !d.GetService().Declares(entry.GetPort()):

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"waypoint/api/commandpb"
@@ -24,6 +25,17 @@ type work struct {
 	action   string
 	args     []string
 	report   *commandpb.DatabaseReport
+}
+
+// keeping tells a backup how far back the older ones must still reach. Other work stays as it is.
+func (w work) keeping(retention time.Duration) work {
+	if w.action != database.ActionBackup {
+		return w
+	}
+	args := []string{"", "", strconv.FormatInt(int64(max(1, (retention+time.Hour-1)/time.Hour)), 10)}
+	copy(args, w.args) // The kind comes first, and then perhaps a path.
+	w.args = args
+	return w
 }
 
 // due returns what a database needs now. The member named draining, if any, is about to stop. checkArchive says that it

@@ -80,7 +80,7 @@ func Run(ctx context.Context, cfg Config) error {
 			draining := members.Draining(tx, db).GetName()
 			for _, w := range due(members.Status(tx, db, now), draining, now, checkArchive) {
 				if tx.Instance(w.instance).GetNodeId() == cfg.NodeID {
-					m.start(ctx, db, w, now)
+					m.start(ctx, db, w.keeping(state.DatabaseRetention(tx, db, now)), now)
 				}
 			}
 		}

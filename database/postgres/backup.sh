@@ -3,16 +3,17 @@
 backups=/waypoint/backups
 export PGBACKREST_CONFIG=$config/pgbackrest.conf PGBACKREST_STANZA=db
 
-# backup full|diff [PATH]
+# backup full|diff [PATH [HOURS]] expires the backups that no time within those hours needs.
 backup() {
-	local inherited=0
+	local inherited=0 retention=()
+	[[ -z ${3:-} ]] || retention=(--repo1-retention-full=$((($3 + 23) / 24)))
 	await_store "${2:-}"
 	exempt_patroni # for databases that were created before release 0.3
 	maintenance pgbackrest stanza-create --lock-path=/tmp/pgbackrest-stanza # it would fail whenever a segment is being archived
 	archive_inherited || inherited=$?
 	rm -f $volume/gap
 	expire_predecessors
-	maintenance pgbackrest backup --type="$1" --log-level-stderr=error
+	maintenance pgbackrest backup --type="$1" "${retention[@]}" --log-level-stderr=error
 	((inherited == 0)) || fail "the last changes before a failover could not be archived (error $inherited of pgBackRest)"
 }
 

@@ -27,11 +27,12 @@ must() {
 	{ said=$("${@:2}" 2>&1 >&3); } 3>&1 || fail "$1: $(grep -m1 -oP '^Fatal: \K.*' <<<"$said" || tail -n 3 <<<"$said")"
 }
 
-# backup [KIND [PATH]]
+# backup [KIND [PATH [HOURS]]] expires the backups that are older than those hours.
 backup() {
 	await_store "${2:-}"
 	# shellcheck source=/dev/null
 	source $config/settings
+	keep_hours=${3:-$keep_hours}
 	local repo=$repository said
 	exec 8>>/tmp/backup.lock
 	flock 8

@@ -66,7 +66,7 @@ func (tx *Tx) usedWorkspaces(p *projectpb.Project) (names []string) {
 
 // WorkspaceBackup returns the state of one workspace's backups.
 func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
-	b := &WorkspaceBackup{Draft: tx.DraftCheckpoint(project, workspace), Every: backup.Every}
+	b := &WorkspaceBackup{Draft: tx.DraftCheckpoint(project, workspace), Every: backup.Every(tx.Bucket())}
 	for _, c := range tx.OwnCheckpoints(project, workspace) {
 		if c.GetPartial() {
 			b.Partial = c
@@ -99,7 +99,7 @@ func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 		b.Status.Since = timestamppb.New(created[0])
 	}
 	if tx.Bucket() != nil {
-		b.Status.BackupFailure = tx.lastBackupFailure(project, workspace)
+		b.Status.BackupFailure = LastBackupFailure(tx, WorkspaceRef{project, workspace}, false)
 	}
 	return b
 }
@@ -148,6 +148,9 @@ func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 	}
 	isNewDatabase := func(db *checkpointpb.Database) bool {
 		old := saved.Database(db.GetName()).GetRecord()
+		if db.GetRecord().IsFormer() { // A backup goes on without it if it is broken.
+			return false
+		}
 		return old.GetId() != db.GetRecord().GetId() || old.GetSpec().Location() != db.GetRecord().GetSpec().Location()
 	}
 	isNoLongerLeftOut := func(v *checkpointpb.Volume) bool {
@@ -159,11 +162,14 @@ func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 		slices.ContainsFunc(saved.GetVolumes(), isNoLongerLeftOut)
 }
 
-// lastBackupFailure returns why the last backup of a workspace has not succeeded, or nil.
-func (tx *Tx) lastBackupFailure(project, workspace string) *backuppb.Failure {
+// LastBackupFailure returns why the last backup of a workspace's present state has not succeeded, or nil. It looks
+// either at the backups on the machines, or at those in the bucket.
+func LastBackupFailure(tx *Tx, ref WorkspaceRef, onMachines bool) *backuppb.Failure {
 	var last *jobpb.Job
-	for _, job := range tx.JobsOfProject(project) {
-		isBackup := job.GetSpec().BacksUpWorkspace() && job.GetSpec().GetWorkspace() == workspace
+	for _, job := range tx.JobsOfProject(ref.Project) {
+		spec := job.GetSpec()
+		isOfKind := spec.GetBackup().GetOnMachines() == onMachines && spec.GetBackup().GetCopyOf() == ""
+		isBackup := spec.BacksUpWorkspace() && spec.GetWorkspace() == ref.Workspace && isOfKind
 		if isBackup && job.GetEndedAt().AsTime().After(last.GetEndedAt().AsTime()) {
 			last = job
 		}
@@ -224,7 +230,13 @@ func (tx *Tx) BackupRefusal(ref WorkspaceRef) string {
 
 // HasBackupRunner reports whether a permanent runner can save checkpoints on a host or, for "", anywhere.
 func (tx *Tx) HasBackupRunner(host string) bool {
-	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP}
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Target: &jobpb.Target{Host: host}}
+	return HasRunnerFor(tx, spec)
+}
+
+// HasRunnerFor reports whether a permanent runner on the host that a job targets, if any, understands the job.
+func HasRunnerFor(tx *Tx, spec *jobpb.Spec) bool {
+	host := spec.GetTarget().GetHost()
 	return slices.ContainsFunc(tx.VolumeAgents(), func(r *runnerpb.Runner) bool {
 		return Understands(r, spec) && (host == "" || host == r.GetHost())
 	})
@@ -303,7 +315,7 @@ func (tx *Tx) ManifestProblem(now time.Time) string {
 		return "the manifest cannot be written: " + failure.GetError()
 	}
 	status := &backuppb.Status{Since: tx.backupsBegan(), BackedUpAt: written.GetBackedUpAt()}
-	if alarm := backup.Check(status, backup.Every, now); alarm.BackupLate {
+	if alarm := backup.Check(status, backup.DefaultEvery, now); alarm.BackupLate {
 		return "the manifest is late: " + alarm.Message
 	}
 	return ""

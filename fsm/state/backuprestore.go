@@ -21,6 +21,11 @@ func (tx *Tx) Unrestored(project, workspace string) bool {
 
 // RestoreNeeds reports whether a restore reads a checkpoint, or will when it goes on.
 func (tx *Tx) RestoreNeeds(c *checkpointpb.Checkpoint) bool {
+	for _, job := range tx.UnfinishedJobs(c.GetProject(), c.GetWorkspace()) {
+		if work := job.GetSpec().GetCheckpoint(); work.GetRestore() != nil && work.GetId() == c.GetId() {
+			return true
+		}
+	}
 	return slices.ContainsFunc(tx.Project(c.GetProject()).GetRestores(), func(r *projectpb.Restore) bool {
 		job := tx.Job(r.GetJobId())
 		return r.GetCheckpointId() == c.GetId() && (r.IsUnfinished() || job != nil && !JobEnded(job))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
@@ -60,7 +61,7 @@ func (tx *Tx) CheckpointSavedBy(job *jobpb.Job) *checkpointpb.Checkpoint {
 	if job.GetSpec().IsPart() {
 		c = tx.Checkpoint(job.GetSpec().GetCheckpoint().GetId())
 	}
-	if !tx.WholeOf(job).BacksUpWorkspace() || c.GetSavedAt() != nil {
+	if !tx.WholeOf(job).BacksUpWorkspace() || c.GetSavedAt() != nil || c.GetKept() != nil {
 		return nil
 	}
 	return c
@@ -76,6 +77,13 @@ func KeptCheckpoints(tx *Tx, project, workspace string) []*checkpointpb.Checkpoi
 	all := tx.Checkpoints(project, workspace)
 	slices.Reverse(all)
 	return slices.DeleteFunc(all, func(c *checkpointpb.Checkpoint) bool { return c.GetKept() == nil })
+}
+
+// RollbackCheckpoints is like KeptCheckpoints, for those from before updates and rollbacks of data.
+func RollbackCheckpoints(tx *Tx, project, workspace string) []*checkpointpb.Checkpoint {
+	return slices.DeleteFunc(KeptCheckpoints(tx, project, workspace), func(c *checkpointpb.Checkpoint) bool {
+		return c.GetReason() != backuppb.Reason_REASON_UNSPECIFIED
+	})
 }
 
 // KeptImages returns the sorted names of the images that the apps of kept checkpoints ran. Empty names match all.
@@ -121,7 +129,7 @@ func CheckpointSource(spec *jobpb.Spec) string {
 }
 
 // DraftCheckpoint returns a new checkpoint with the apps, volumes and databases that a workspace has now. It leaves out
-// the volumes that were deleted on purpose.
+// the volumes that were deleted on purpose, and the databases that belong to restores.
 func (tx *Tx) DraftCheckpoint(project, workspace string) *checkpointpb.Checkpoint {
 	c := &checkpointpb.Checkpoint{
 		Project:           project,
@@ -145,11 +153,20 @@ func (tx *Tx) DraftCheckpoint(project, workspace string) *checkpointpb.Checkpoin
 		c.Volumes = append(c.Volumes, &checkpointpb.Volume{Name: v.GetName(), Id: copies.GetId(), Options: copies.GetOptions()})
 	}
 	for _, db := range tx.Databases(&apppb.Ref{Project: project, Workspace: workspace}) {
-		if db.GetState() == databasepb.State_STATE_READY {
+		isSpare := IsSpare(db) && tx.Meta().NodeVersion >= 7
+		if db.GetState() == databasepb.State_STATE_READY && !isSpare && !IsKeptForBackup(db) {
 			c.Databases = append(c.Databases, &checkpointpb.Database{Name: db.Name(), Record: db})
 		}
 	}
 	return c
+}
+
+// HasInstant reports whether a draft has data of which the machines can keep a backup: a volume with copies, or a
+// PostgreSQL database.
+func HasInstant(draft *checkpointpb.Checkpoint) bool {
+	hasCopies := func(v *checkpointpb.Volume) bool { return v.GetId() != "" }
+	isPostgres := func(db *checkpointpb.Database) bool { return db.GetRecord().GetSpec().GetEngine() == "postgres" }
+	return slices.ContainsFunc(draft.GetVolumes(), hasCopies) || slices.ContainsFunc(draft.GetDatabases(), isPostgres)
 }
 
 // eachSealedOfCheckpoint is the part of eachSealed for a checkpoint.

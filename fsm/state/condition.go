@@ -299,10 +299,17 @@ func (tx *Tx) describeTrial(ref WorkspaceRef) *Obstacle {
 	return nil
 }
 
-// AwaitedJob returns the job that must end a condition of a workspace before a queued job can start there, or nil.
+// AwaitedJob returns the job that must end before a queued job can start, or nil. That is the one which the job follows,
+// or one that ends a condition of its workspace.
 func (tx *Tx) AwaitedJob(spec *jobpb.Spec) *jobpb.Job {
+	if earlier := tx.Job(spec.GetAfter()); earlier != nil && !JobEnded(earlier) {
+		return earlier
+	}
+	if spec.Reverts() {
+		return tx.installingPart(spec)
+	}
 	// The repair of a database may run between two jobs that revert, because these may fail for lack of it.
-	if spec.Reverts() || spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_REPAIR {
+	if spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_REPAIR {
 		return nil
 	}
 	action := ActionOfJob(spec)
@@ -312,6 +319,17 @@ func (tx *Tx) AwaitedJob(spec *jobpb.Spec) *jobpb.Job {
 	for _, obstacle := range tx.obstacles(WorkspaceOf(spec), action) {
 		if obstacle.Waits {
 			return tx.Job(obstacle.JobID)
+		}
+	}
+	return nil
+}
+
+// installingPart returns a part of a lost restore that still replaces files in a job's workspace, or nil.
+func (tx *Tx) installingPart(spec *jobpb.Spec) *jobpb.Job {
+	for _, job := range tx.UnfinishedJobs(spec.GetProject(), spec.GetWorkspace()) {
+		installs := job.GetSpec().GetCheckpoint().GetStep() == jobpb.CheckpointWork_STEP_INSTALL
+		if installs && tx.Meta().NodeVersion >= 7 {
+			return job
 		}
 	}
 	return nil

@@ -34,6 +34,7 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handover.World {
 	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
 	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
+	world.BeforeVersion7 = tx.Meta().NodeVersion < 7
 	world.Placement = map[string][]string{}
 	for _, m := range tx.Machines() {
 		name := m.GetName()

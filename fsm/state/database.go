@@ -1,6 +1,7 @@
 package state
 
 import (
+	"strings"
 	"time"
 
 	"waypoint/api/apppb"
@@ -53,14 +54,29 @@ func (tx *Tx) DatabaseObstacle(c *checkpointpb.Checkpoint, saved *checkpointpb.D
 	case len(tx.Databases(record.GetApp())) == 0:
 		return subject + " no longer exists"
 	}
-	for _, db := range tx.Databases(&apppb.Ref{Project: c.GetProject(), Workspace: c.GetWorkspace()}) {
-		if db.GetState() != databasepb.State_STATE_READY || db.ArchiveOf(record) == nil {
-			continue
-		}
-		if !db.Keeps(c.GetTakenAt().AsTime(), now) {
-			return subject + " does not keep its backups that long"
-		}
-		return ""
+	holder := ArchiveHolder(tx, record)
+	switch {
+	case holder == nil:
+		return subject + " had its backups of that time in a destroyed database, or in a former bucket"
+	case !ArchiveReaches(tx, holder, c.GetTakenAt().AsTime(), now):
+		return subject + " does not keep its backups that long"
 	}
-	return subject + " had its backups of that time in a destroyed database, or in a former bucket"
+	return ""
 }
+
+// IsSpare reports whether a restore or a rollback has made a database to replace another one, which it has not done.
+func IsSpare(db *databasepb.Database) bool {
+	owner := db.GetSpec().GetOrigin().GetRestoreId()
+	if owner == "" || db.GetRename() != nil {
+		return false
+	}
+	return IsOfRollback(db) || strings.HasSuffix(db.Name(), "-r"+strings.ToLower(owner[max(0, len(owner)-4):]))
+}
+
+// IsOfRollback reports whether an atomic update has made a database on its way back.
+func IsOfRollback(db *databasepb.Database) bool {
+	return strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/")
+}
+
+// IsKeptForBackup reports whether a restore has replaced a database, which now ends with that restore's backup.
+func IsKeptForBackup(db *databasepb.Database) bool { return db.IsFormer() && db.GetKeptFor() != "" }

@@ -90,7 +90,7 @@ func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {
 // excludes reports whether two jobs of one project and workspace have an app or a volume in common.
 func excludes(a, b *jobpb.Spec) bool {
 	if a.BacksUpWorkspace() || b.BacksUpWorkspace() {
-		return usesRepositories(a) && usesRepositories(b)
+		return UsesRepositories(a) && UsesRepositories(b)
 	}
 	if a.BesideApps() || b.BesideApps() {
 		return a.AboutVolume() && b.AboutVolume() && a.GetVolume() == b.GetVolume()
@@ -98,9 +98,12 @@ func excludes(a, b *jobpb.Spec) bool {
 	return a.GetApp() == "" || b.GetApp() == "" || a.GetApp() == b.GetApp()
 }
 
-// usesRepositories reports whether a job reads or writes the backups of its workspace's volumes.
-func usesRepositories(spec *jobpb.Spec) bool {
-	return spec.BacksUpWorkspace() || spec.RestoresWorkspace() || spec.AboutVolume()
+// UsesRepositories reports whether a job reads or writes the backups of its workspace's volumes.
+func UsesRepositories(spec *jobpb.Spec) bool {
+	if spec.BacksUpWorkspace() {
+		return !spec.GetBackup().GetOnMachines()
+	}
+	return spec.RestoresWorkspace() || spec.AboutVolume() || spec.GetCheckpoint().GetRestore().GetFromBucket()
 }
 
 // JobFilter selects jobs. Unset fields match all.

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
+	"waypoint/api/historypb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -48,6 +49,8 @@ func Position(row any) string {
 		return string(key{}.str(r.GetName()).str(r.GetId()))
 	case *checkpointpb.Checkpoint:
 		return string(key{}.time(r.GetTakenAt()).str(r.GetId()))
+	case *historypb.Backup:
+		return newestFirst(r.GetTakenAt(), 0, r.GetId())
 	case *copiespb.Volume:
 		return r.GetId()
 	case *authpb.Token:

@@ -52,6 +52,10 @@ func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
+	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil:
+		return "0.5"
+	case spec.GetBackup().GetOnMachines(), spec.GetFork().GetCheckpointId() != "":
+		return "0.5"
 	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil, spec.GetAtomic():
 		return "0.4"
 	case spec.GetRehearsal(), spec.GetImport() != nil:

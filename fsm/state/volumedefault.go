@@ -53,7 +53,7 @@ func (tx *Tx) DefaultBackups(p *projectpb.Project, v *deploymentpb.Volume) *volu
 		Schedule: &volumepb.Schedule{
 			Volume: v.GetName(),
 			Store:  store,
-			Every:  durationpb.New(backup.Every),
+			Every:  durationpb.New(backup.Every(tx.Bucket())),
 			Keep:   durationpb.New(tx.CheckpointRetention(project, workspace)),
 			Image:  volumepb.DefaultImage,
 		},
@@ -82,9 +82,12 @@ func (tx *Tx) CheckpointsWith(project string, v *deploymentpb.Volume) []*checkpo
 	})
 }
 
-// CheckpointRetention returns how long the checkpoints of a workspace are kept. They end with the backups of its
-// databases, and they stay in the bucket of a block no longer than the block says.
+// CheckpointRetention returns how long the checkpoints of a workspace are kept. Their volumes and databases can
+// expire earlier. Before node version 7, a whole checkpoint ends with the first of these.
 func (tx *Tx) CheckpointRetention(project, workspace string) time.Duration {
+	if tx.Meta().NodeVersion >= 7 {
+		return max(backup.Keep, backup.MinKeep(tx.Bucket()))
+	}
 	keep := backup.Keep
 	for _, db := range tx.Databases(&apppb.Ref{Project: project, Workspace: workspace}) {
 		if db.GetSpec().Location() != "" {

@@ -14,10 +14,6 @@ import (
 )
 
 const (
-	// Every is the time between the backups of a workspace to the cluster's bucket, and between manifests.
-	Every = time.Hour
-	// EveryWithoutData is that time for a workspace that only has apps.
-	EveryWithoutData = day
 	// TestEvery is the time between restore tests. The first test follows the first backup.
 	TestEvery = 7 * day
 

@@ -4,35 +4,48 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 )
 
+// The state machine calls the functions in this file, so other rules need a new version of the node protocol.
+
 const (
-	// Keep is how long the checkpoints of a workspace are kept, unless its databases or backup blocks keep less.
+	// Keep is how long the checkpoints of a workspace are kept, unless the cluster's minimum is longer.
 	Keep = 8 * week
 
-	keepNewest = 10       // so many checkpoints stay, however close they are to each other
+	keepNewest = 10       // so many checkpoints stay, however old they are, and however close to each other
 	keepHourly = day      // for so long, one checkpoint of each hour stays
 	keepDaily  = 2 * week // likewise for each day; after that, one of each week stays
 	week       = 7 * day
+
+	// minShrunkBytes is the size from which a volume or a database is marked when it loses more than half of it.
+	minShrunkBytes = 1 << 20
 )
 
-// Thin returns the checkpoints that are to be deleted. Saved has those of one workspace, oldest first. Ages count from
-// the newest one, so nothing expires while backups fail. Named has the IDs that the newest manifest restores.
+// Thinning decides which saved checkpoints of a workspace stay. Ages count from the newest one, so nothing expires
+// while backups fail.
+type Thinning struct {
+	Saved []*checkpointpb.Checkpoint // oldest first
+	Named []string                   // the IDs that the newest manifest restores
+	Keep  time.Duration
+	// BeforeVersion7 selects the rules of release 0.4, in which only the age limit protects a checkpoint.
+	BeforeVersion7 bool
+}
+
+// Surplus returns the checkpoints that are to be deleted.
 //
 // These always stay: the named checkpoint and all newer ones, which the next manifest may name; all of another folder,
-// or of a workspace that was destroyed since; and the last one with each app, volume and database.
+// or of a workspace that was destroyed since; the last one with each app, volume and database; and the newest ten. Until
+// the age limit, so do the newest ten from before changes, and each one that a much smaller one has followed.
 //
 // Partial checkpoints thin out in the same way, although no manifest names them. They never displace a whole one.
-//
-// The state machine calls Thin, so other rules need a new version of the node protocol.
-func Thin(saved []*checkpointpb.Checkpoint, named []string, keep time.Duration) (surplus []*checkpointpb.Checkpoint) {
-	whole := slices.DeleteFunc(slices.Clone(saved), func(c *checkpointpb.Checkpoint) bool {
+func (t Thinning) Surplus() (surplus []*checkpointpb.Checkpoint) {
+	whole := slices.DeleteFunc(slices.Clone(t.Saved), func(c *checkpointpb.Checkpoint) bool {
 		return c.GetPartial() && c.GetSettings() == nil // The settings mark the end of a destroyed workspace.
 	})
-	restorable := slices.IndexFunc(whole, func(c *checkpointpb.Checkpoint) bool { return slices.Contains(named, c.GetId()) })
-	surplus = thinBefore(whole, restorable, keep)
-	for _, c := range thinBefore(saved, len(saved)-1, keep) {
+	surplus = t.surplusBefore(whole, slices.IndexFunc(whole, t.isNamed))
+	for _, c := range t.surplusBefore(t.Saved, len(t.Saved)-1) {
 		if c.GetPartial() {
 			surplus = append(surplus, c)
 		}
@@ -40,16 +53,20 @@ func Thin(saved []*checkpointpb.Checkpoint, named []string, keep time.Duration) 
 	return surplus
 }
 
-// thinBefore returns the surplus among the checkpoints before an index.
-func thinBefore(saved []*checkpointpb.Checkpoint, end int, keep time.Duration) (surplus []*checkpointpb.Checkpoint) {
+func (t Thinning) isNamed(c *checkpointpb.Checkpoint) bool {
+	return slices.Contains(t.Named, c.GetId())
+}
+
+// surplusBefore returns the surplus among the checkpoints before an index.
+func (t Thinning) surplusBefore(saved []*checkpointpb.Checkpoint, end int) (surplus []*checkpointpb.Checkpoint) {
 	if end < 0 {
 		return nil
 	}
 	newest := saved[len(saved)-1]
 	hasNewer := map[string]bool{} // by the keys of partsOf
+	changes := 0
 	for i, c := range slices.Backward(saved) {
-		wasDestroyed := c.GetSettings() != nil || c.GetProjectGeneration() != newest.GetProjectGeneration()
-		if wasDestroyed || c.GetFolder() != newest.GetFolder() {
+		if !isOfSameHistory(c, newest) {
 			break
 		}
 		isLastWithPart := false
@@ -57,19 +74,59 @@ func thinBefore(saved []*checkpointpb.Checkpoint, end int, keep time.Duration) (
 			isLastWithPart = isLastWithPart || !hasNewer[part]
 			hasNewer[part] = true
 		}
-		if i >= end || isLastWithPart {
+		if precedesChange(c) {
+			changes++
+		}
+		isRecent := i >= len(saved)-keepNewest
+		if i >= end || isLastWithPart || (isRecent && !t.BeforeVersion7) {
 			continue
 		}
 		at := c.GetTakenAt().AsTime()
 		age := newest.GetTakenAt().AsTime().Sub(at)
-		period := periodAt(age)
-		isLastOfPeriod := saved[i+1].GetTakenAt().AsTime().Truncate(period).After(at)
-		isRecent := i >= len(saved)-keepNewest
-		if age > keep || (!isLastOfPeriod && !isRecent) {
+		isLastOfPeriod := saved[i+1].GetTakenAt().AsTime().Truncate(periodAt(age)).After(at)
+		isWayBack := c.GetPrecedesShrinking() || (precedesChange(c) && changes <= keepNewest)
+		if age > t.Keep || !(isLastOfPeriod || isRecent || isWayBack) {
 			surplus = append(surplus, c)
 		}
 	}
 	return surplus
+}
+
+// isOfSameHistory reports whether a checkpoint is of the workspace and the folder of the newest one.
+func isOfSameHistory(c, newest *checkpointpb.Checkpoint) bool {
+	wasDestroyed := c.GetSettings() != nil || c.GetProjectGeneration() != newest.GetProjectGeneration()
+	return !wasDestroyed && c.GetFolder() == newest.GetFolder()
+}
+
+func precedesChange(c *checkpointpb.Checkpoint) bool {
+	switch c.GetReason() {
+	case backuppb.Reason_REASON_UPDATE, backuppb.Reason_REASON_RESTORE, backuppb.Reason_REASON_REMOVAL:
+		return true
+	}
+	return false
+}
+
+// Expired returns the checkpoints whose backups in one repository are older than keep, newest first. The newest ten
+// with that repository never expire, nor does the named one.
+func (t Thinning) Expired(location string, keep time.Duration) (expired []*checkpointpb.Checkpoint) {
+	count := 0
+	for _, c := range slices.Backward(t.Saved) {
+		newest := t.Saved[len(t.Saved)-1]
+		if !isOfSameHistory(c, newest) {
+			break
+		}
+		if !slices.ContainsFunc(c.Stores(), func(s *backuppb.Store) bool { return s.Location() == location }) {
+			continue
+		}
+		isOld := newest.GetTakenAt().AsTime().Sub(c.GetTakenAt().AsTime()) > keep
+		if isOld && count >= keepNewest && !t.isNamed(c) {
+			expired = append(expired, c)
+		}
+		if !c.GetPartial() {
+			count++
+		}
+	}
+	return expired
 }
 
 // periodAt returns the period of which one checkpoint of an age stays.
@@ -92,4 +149,21 @@ func partsOf(c *checkpointpb.Checkpoint) (keys []string) {
 		keys = append(keys, store.Location())
 	}
 	return keys
+}
+
+// Shrunk names the volumes and databases of a checkpoint that have less than half of their size in an earlier one.
+func Shrunk(c, earlier *checkpointpb.Checkpoint) (parts []string) {
+	hasShrunk := func(bytes, before uint64) bool { return before >= minShrunkBytes && bytes < before/2 }
+	for _, v := range c.GetVolumes() {
+		if v.GetBackupId() != "" && hasShrunk(v.GetBytes(), earlier.Volume(v.GetName()).GetBytes()) {
+			parts = append(parts, "volume "+v.GetName())
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		isMeasured := db.GetBytes() > 0 // No database is empty.
+		if isMeasured && hasShrunk(db.GetBytes(), earlier.Database(db.GetName()).GetBytes()) {
+			parts = append(parts, "database "+db.GetName())
+		}
+	}
+	return parts
 }

@@ -33,9 +33,13 @@ func (h *history) save(after, keep time.Duration) (added *checkpointpb.Checkpoin
 		ProjectGeneration: h.generation, Volumes: []*checkpointpb.Volume{{Name: "data", Repository: repository}},
 	}
 	h.saved = append(h.saved, added)
-	deleted = backup.Thin(h.saved, []string{h.named.GetId()}, keep)
+	deleted = h.thinning(keep).Surplus()
 	h.saved = slices.DeleteFunc(h.saved, func(c *checkpointpb.Checkpoint) bool { return slices.Contains(deleted, c) })
 	return added, deleted
+}
+
+func (h *history) thinning(keep time.Duration) backup.Thinning {
+	return backup.Thinning{Saved: h.saved, Named: []string{h.named.GetId()}, Keep: keep}
 }
 
 func TestHourlyCheckpointsThinOutToDaysAndWeeks(t *testing.T) {
@@ -68,13 +72,16 @@ func TestThinningKeepsWhatNothingElseHas(t *testing.T) {
 		for range 200 {
 			longest := []time.Duration{time.Minute, 2 * time.Hour, 30 * 24 * time.Hour}[r.IntN(3)]
 			added, deleted := h.save(1+time.Duration(r.Int64N(int64(longest))), keep)
+			if deleted != nil && len(h.saved) < 10 {
+				t.Fatalf("seed %d: only %d checkpoints are left", seed, len(h.saved))
+			}
 			for _, c := range deleted {
 				deletions++
 				if slices.Contains(protected, c) || !c.GetTakenAt().AsTime().Before(h.named.GetTakenAt().AsTime()) {
 					t.Fatalf("seed %d: %v was deleted, and the manifest names %v", seed, c, h.named)
 				}
 			}
-			if again := backup.Thin(h.saved, []string{h.named.GetId()}, keep); len(again) > 0 {
+			if again := h.thinning(keep).Surplus(); len(again) > 0 {
 				t.Fatalf("seed %d: a second pass deletes %v", seed, again)
 			}
 			switch event := r.IntN(100); {
@@ -112,5 +119,89 @@ func TestPartialCheckpointsThinOutAndDisplaceNoWholeOne(t *testing.T) {
 	}
 	if partial := len(h.saved) - len(whole); partial > 60 || partial < 40 || !slices.Equal(h.saved[:len(whole)], whole) {
 		t.Errorf("after %d whole checkpoints, %d are left in all", len(whole), len(h.saved))
+	}
+}
+
+func TestALongGapLeavesTheNewestTen(t *testing.T) {
+	h := &history{now: time.Unix(1e9, 0)}
+	for range 20 {
+		h.named, _ = h.save(time.Hour, backup.Keep)
+	}
+	beforeGap := slices.Clone(h.saved)
+	h.named, _ = h.save(2*backup.Keep, backup.Keep)
+	h.save(time.Hour, backup.Keep)
+	if len(h.saved) != 10 || !slices.Equal(h.saved[:8], beforeGap[12:]) {
+		t.Errorf("%d checkpoints are left, want the newest ten", len(h.saved))
+	}
+	if expired := h.thinning(backup.Keep).Expired(h.named.Stores()[0].Location(), time.Minute); len(expired) > 0 {
+		t.Errorf("the volume has expired in %d of the newest ten", len(expired))
+	}
+	old := h.thinning(backup.Keep)
+	old.BeforeVersion7 = true
+	if surplus := old.Surplus(); len(surplus) != 8 {
+		t.Errorf("beside servers of release 0.4, %d checkpoints are surplus, want 8 as on those", len(surplus))
+	}
+}
+
+func TestFrequentBackupsDisplaceNoWayBack(t *testing.T) {
+	h := &history{now: time.Unix(1e9, 0).Truncate(time.Hour)}
+	plain, _ := h.save(time.Second, backup.Keep)
+	large, _ := h.save(time.Second, backup.Keep)
+	large.PrecedesShrinking = true
+	beforeUpdate, _ := h.save(time.Second, backup.Keep)
+	beforeUpdate.Reason = backuppb.Reason_REASON_UPDATE
+	for range 30 {
+		h.named, _ = h.save(time.Second, backup.Keep)
+	}
+	if slices.Contains(h.saved, plain) || !slices.Contains(h.saved, large) || !slices.Contains(h.saved, beforeUpdate) {
+		t.Errorf("the oldest checkpoints that are left are %v", h.saved[:2])
+	}
+}
+
+func TestOnlyALargeLossCountsAsShrinking(t *testing.T) {
+	const mib = 1 << 20
+	sized := func(files, rows uint64) *checkpointpb.Checkpoint {
+		return &checkpointpb.Checkpoint{
+			Volumes:   []*checkpointpb.Volume{{Name: "files", BackupId: "id", Bytes: files}},
+			Databases: []*checkpointpb.Database{{Name: "rows", Bytes: rows}},
+		}
+	}
+	for _, c := range []struct {
+		before, after *checkpointpb.Checkpoint
+		want          string
+	}{
+		{nil, sized(1, 1), "[]"},
+		{sized(10*mib, 10*mib), sized(6*mib, 5*mib), "[]"},
+		{sized(1000, 10*mib), sized(0, 0), "[]"}, // The size of the database is unknown.
+		{sized(10*mib, 10*mib), sized(0, 4*mib), "[volume files database rows]"},
+	} {
+		if got := fmt.Sprint(backup.Shrunk(c.after, c.before)); got != c.want {
+			t.Errorf("from %v to %v: got %s, want %s", c.before, c.after, got, c.want)
+		}
+	}
+}
+
+func TestTheStateFromBeforeASeriesOfRestoresStays(t *testing.T) {
+	for seed := range uint64(50) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		now := time.Unix(1e9, 0)
+		var kept []time.Time // newest first
+		for range 10 {
+			now = now.Add(2*time.Hour + time.Duration(r.Int64N(int64(5*24*time.Hour))))
+			first := now
+			for range 1 + r.IntN(40) {
+				all := append([]time.Time{now}, kept...)
+				kept = nil
+				for i, stays := range backup.StillRequested(all, now) {
+					if stays {
+						kept = append(kept, all[i])
+					}
+				}
+				if !slices.Contains(kept, first) || kept[0] != now || len(kept) > 8 {
+					t.Fatalf("seed %d: the series has begun at %s, and %v stay", seed, first, kept)
+				}
+				now = now.Add(time.Duration(r.Int64N(int64(10 * time.Minute))))
+			}
+		}
 	}
 }

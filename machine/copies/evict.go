@@ -130,9 +130,10 @@ func (e *evictor) candidates(ctx context.Context, store *btrfs.Store, h *holder)
 	}
 	var snapshots []*copiespb.Snapshot
 	var evictable, protected rounds
-	for _, s := range h.volume().GetSnapshots() {
+	v := h.volume()
+	for _, s := range v.GetSnapshots() {
 		r := roundOf(s.GetRound())
-		if s.IsEvictable() && stored.has(r) && e.refusedAt[s.GetId()].IsZero() {
+		if v.MayEvict(s) && stored.has(r) && e.refusedAt[s.GetId()].IsZero() {
 			snapshots = append(snapshots, s)
 			evictable = evictable.with(r)
 		} else {
@@ -175,11 +176,16 @@ func (e *evictor) forkPaths(store *btrfs.Store, v *copiespb.Volume) (paths []str
 	return paths
 }
 
-// chooseOldest returns the fewest of the oldest candidates that free some bytes, or else all of them.
+// chooseOldest returns the fewest of the oldest candidates that free some bytes, or else all of them. While there are
+// scheduled backups, it chooses only among those. If they free too little, the next look finds the others.
 func chooseOldest(candidates []candidate, bytes uint64) []candidate {
 	sorted := slices.SortedStableFunc(slices.Values(candidates), func(a, b candidate) int {
 		return a.snapshot.GetCreatedAt().AsTime().Compare(b.snapshot.GetCreatedAt().AsTime())
 	})
+	isOther := func(c candidate) bool { return c.snapshot.GetKind() != copiespb.Snapshot_KIND_SCHEDULE }
+	if scheduled := slices.DeleteFunc(slices.Clone(sorted), isOther); len(scheduled) > 0 {
+		sorted = scheduled
+	}
 	var freed uint64
 	for i, c := range sorted {
 		if freed >= bytes {

@@ -118,7 +118,8 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 	if err != nil {
 		return nil, err
 	}
-	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: &commandpb.CheckpointsForget{Ids: req.GetIds()}}
+	forgotten := savedIDs(before, req.GetIds())
+	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: &commandpb.CheckpointsForget{Ids: forgotten}}
 	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
@@ -128,7 +129,7 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 	}
 	used := usedRepositories(after)
 	var unused []string
-	for _, id := range req.GetIds() {
+	for _, id := range forgotten {
 		for _, store := range before.Checkpoint(id).Stores() {
 			// The cluster of an earlier folder may still be alive.
 			place, isInBucket := after.Bucket().PlaceOf(store)
@@ -139,6 +140,17 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 	}
 	slices.Sort(unused)
 	return &checkpointpb.ForgetResponse{Unused: slices.Compact(unused)}, nil
+}
+
+// savedIDs replaces the IDs that users see for the copies of kept checkpoints by those of the copies.
+func savedIDs(tx *state.Tx, given []string) []string {
+	list := slices.Clone(given)
+	for _, c := range tx.Checkpoints("", "") {
+		if at := slices.Index(list, c.GetOriginal().GetId()); at >= 0 && c.GetOriginal() != nil {
+			list[at] = c.GetId()
+		}
+	}
+	return list
 }
 
 // usedRepositories returns the locations that checkpoints, databases and volumes need.

@@ -20,6 +20,8 @@ import (
 const (
 	// bucketVersion is the version of the node protocol from which all servers have a gateway.
 	bucketVersion = 6
+	// scheduleVersion is the version from which all servers know the bucket's schedule.
+	scheduleVersion = 7
 	// tryTimeout limits all requests with which Setup tries a store.
 	tryTimeout = 20 * time.Second
 )
@@ -130,4 +132,18 @@ func (s *Service) record(ctx context.Context, settings *bucketpb.Settings, secre
 	}
 	_, err = s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: &commandpb.BucketSet{Settings: settings}})
 	return err
+}
+
+// SetSchedule changes how often backups are made, or how long they are kept at least.
+func (s *Service) SetSchedule(ctx context.Context, req *bucketpb.Schedule) (*bucketpb.GetResponse, error) {
+	if err := backup.CheckSchedule(req); err != nil {
+		return nil, err
+	}
+	if s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < scheduleVersion {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+	}
+	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: &commandpb.BucketSet{Schedule: req}}); err != nil {
+		return nil, err
+	}
+	return s.Get(ctx, &bucketpb.GetRequest{})
 }

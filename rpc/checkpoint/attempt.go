@@ -37,8 +37,8 @@ type attempt struct {
 	tx      *state.Tx // the state at the beginning
 	isLast  bool
 	command *commandpb.CheckpointRecord
-	// skipsBroken lets the attempt go on without the volumes and databases that have a failure.
-	skipsBroken bool
+	// check ends the attempt if it needs a volume or a database that has a failure.
+	check func(*checkpointpb.Checkpoint) error
 
 	volumes   []*copiespb.Volume
 	primaries []*primary
@@ -69,7 +69,7 @@ func (a *attempt) run(ctx context.Context) error {
 			p.db.Failure = failureText(err)
 		}
 	}
-	if err := a.checkParts(); err != nil {
+	if err := a.check(a.command.GetCheckpoint()); err != nil {
 		return err
 	}
 	now := a.cfg.State.ReadLocal(ctx).For(access.Everything())
@@ -118,15 +118,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 		}
 		a.primaries = append(a.primaries, p)
 	}
-	return a.checkParts()
-}
-
-// checkParts ends an attempt that needs a broken volume or database.
-func (a *attempt) checkParts() error {
-	if a.skipsBroken {
-		return nil
-	}
-	return firstFailure(a.command.GetCheckpoint())
+	return a.check(c)
 }
 
 // lockMachines asks all machines, since an instance can start on any. All servers ask in the same order, so two

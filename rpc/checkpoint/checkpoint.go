@@ -73,18 +73,27 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 			return nil, err
 		}
 		tx = tx.For(access.Everything())
-		spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
+		job := tx.Job(call.From(ctx).Attempt.GetJobId())
+		spec := job.GetSpec()
 		workspace := state.CheckpointSource(spec)
-		skipsBroken := req.GetSkipBroken() && spec.BacksUpWorkspace()
+		skipsBroken := req.GetSkipBroken() && (spec.BacksUpWorkspace() || spec.GetCheckpoint().GetRestore().GetForce())
+		check := func(c *checkpointpb.Checkpoint) error {
+			if skipsBroken {
+				return nil
+			}
+			return firstFailure(c, spec.BacksUpWorkspace())
+		}
 		switch {
 		case workspace == "":
 			return nil, errs.New(errs.Invalid, "only a running job that backs up, forks or changes a workspace can do this")
+		case spec.GetBackup().GetCopyOf() != "":
+			return &checkpointpb.CheckpointResponse{Checkpoint: tx.CheckpointOf(job).WithoutSecrets()}, nil
 		case tx.Checkpoint(id) != nil: // The last attempt has recorded it, or another server before the call was repeated.
-			return s.awaitSnapshots(ctx, tx.Checkpoint(id).WithoutSecrets(), skipsBroken)
+			return s.awaitSnapshots(ctx, tx.Checkpoint(id).WithoutSecrets(), check)
 		case number > maxAttempts:
 			return nil, errs.New(errs.Conflict, "the job's checkpoint has been replaced by a newer one")
 		}
-		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts, skipsBroken: skipsBroken}
+		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts, check: check}
 		a.command = &commandpb.CheckpointRecord{
 			Fence:      req.GetFence(),
 			Checkpoint: tx.DraftCheckpoint(spec.GetProject(), workspace),
@@ -106,7 +115,7 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 
 // awaitSnapshots returns the copy of a recorded checkpoint when all of its snapshots have rounds.
 func (s *Service) awaitSnapshots(
-	ctx context.Context, c *checkpointpb.Checkpoint, skipsBroken bool,
+	ctx context.Context, c *checkpointpb.Checkpoint, check func(*checkpointpb.Checkpoint) error,
 ) (*checkpointpb.CheckpointResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
 	defer cancel()
@@ -115,7 +124,7 @@ func (s *Service) awaitSnapshots(
 			volume.Failure = failureText(err)
 		}
 	}
-	if err := firstFailure(c); err != nil && !skipsBroken {
+	if err := check(c); err != nil {
 		return nil, err
 	}
 	return &checkpointpb.CheckpointResponse{Checkpoint: c}, nil
@@ -142,14 +151,17 @@ func failureText(err error) string {
 	return shorten.Bytes(strings.ToValidUTF8(err.Error(), ""), maxBytes)
 }
 
-// firstFailure returns an error if a checkpoint lacks the snapshot of a volume or the position of a database.
-func firstFailure(c *checkpointpb.Checkpoint) error {
+// firstFailure returns an error if a checkpoint lacks the snapshot of a volume or the position of a database. A
+// backup does not need a database that no app uses.
+func firstFailure(c *checkpointpb.Checkpoint, isBackup bool) error {
 	var first string
 	for _, v := range c.GetVolumes() {
 		first = cmp.Or(first, v.GetFailure())
 	}
 	for _, db := range c.GetDatabases() {
-		first = cmp.Or(first, db.GetFailure())
+		if !db.GetRecord().IsFormer() || !isBackup {
+			first = cmp.Or(first, db.GetFailure())
+		}
 	}
 	if first == "" {
 		return nil

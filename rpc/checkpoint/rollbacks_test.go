@@ -10,6 +10,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/ids"
+	"waypoint/rpc/history"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -39,11 +40,11 @@ func TestARollbackTellsTheKindsOfDataApart(t *testing.T) {
 	rpctest.Hold(s.Fixture, "rows", "a", &copiespb.Holding{Generation: 1, Writing: true, LostSnapshots: []string{"C"}})
 
 	tx := s.Store.Read()
-	r := &checkpointpb.Rollback{Checkpoint: tx.Checkpoint("C")}
-	compareVolumes(tx, r, tx.DraftCheckpoint("shop", "default"))
-	compareDatabases(tx, r, &checkpointpb.Checkpoint{Databases: []*checkpointpb.Database{{Name: "log"}}}, time.Now())
-	const want = `["files" "rows"] ["index"] ["volume theme, which is newer than the checkpoint" ` +
-		`"database log, which is newer than the checkpoint"] "volume rows no longer has its snapshot of the checkpoint"`
+	present := tx.DraftCheckpoint("shop", "default")
+	present.Databases = []*checkpointpb.Database{{Name: "log"}}
+	r := history.Compare(tx, tx.Checkpoint("C"), present, time.Now())
+	const want = `["files" "rows"] ["index"] ["volume theme, which is newer than the backup" ` +
+		`"database log, which is newer than the backup"] "volume rows no longer has its snapshot of the checkpoint"`
 	if got := fmt.Sprintf("%q %q %q %q", r.GetVolumes(), r.GetNewerVolumes(), r.GetStays(), r.GetObstacle()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

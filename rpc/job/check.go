@@ -5,12 +5,15 @@ import (
 	"context"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/git/remote"
 	"waypoint/internal/ids"
 	"waypoint/internal/upload"
@@ -39,7 +42,10 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 	if size := proto.Size(given); size > maxSpec {
 		return nil, errs.New(errs.Exhausted, "the job's spec has %d bytes and may have at most %d", size, maxSpec)
 	}
-	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given), checkNewVolumes(given), checkFiles(given)); err != nil {
+	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given), checkBackup(given)); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(checkNewVolumes(given), checkFiles(given)); err != nil {
 		return nil, err
 	}
 	spec := proto.CloneOf(given)
@@ -168,7 +174,7 @@ func checkWorkspaceJob(spec *jobpb.Spec) error {
 		return nil
 	case work.GetFrom() == spec.GetWorkspace():
 		return errs.New(errs.Invalid, "a workspace cannot be a fork of itself: choose another name")
-	case work.GetAt() != nil && !work.GetAt().IsValid():
+	case (work.GetAt() != nil || work.GetCheckpointId() != "") && !work.GetAt().IsValid():
 		return errs.New(errs.Invalid, "the time of the fork is out of range")
 	}
 	return names.Check("workspace", work.GetFrom())
@@ -180,7 +186,12 @@ func checkCheckpoint(spec *jobpb.Spec) error {
 	work := spec.GetCheckpoint()
 	isForParts := work.GetSave() || work.GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED || spec.GetVolume() != ""
 	hasOnlyID := work.GetId() != "" && proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId()})
+	if spec.RollsBackData() && work.GetRestore() != nil {
+		hasOnlyID = proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId(), Restore: work.GetRestore()})
+	}
 	switch {
+	case work.GetRestore() != nil && !isValidRestore(spec):
+		return errs.New(errs.Invalid, `the job's restore has fields that exclude each other: use "waypoint restore"`)
 	case spec.RollsBackData() && (!hasOnlyID || spec.GetApp() != "" || spec.GetFork() != nil || isForParts):
 		return errs.New(errs.Invalid, "a rollback of data needs the ID of a checkpoint, and no app, fork or volume")
 	case spec.RollsBackData():
@@ -193,6 +204,50 @@ func checkCheckpoint(spec *jobpb.Spec) error {
 		return errs.New(errs.Invalid, "a restore needs a workspace, and no app, fork, volume or step")
 	}
 	return nil
+}
+
+// isValidRestore reports whether a job of "waypoint restore" has one source, and at most one part.
+func isValidRestore(spec *jobpb.Spec) bool {
+	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
+	hasVolume, hasDatabase := work.GetVolume() != "", work.GetDatabase() != ""
+	switch {
+	case !spec.RollsBackData():
+		return proto.Equal(work, &jobpb.RestoreWork{Force: work.GetForce()})
+	case hasVolume && hasDatabase:
+		return false
+	case work.GetSourceId() != "":
+		return id == "" && hasDatabase && work.GetAt().IsValid() && !work.GetFromBucket() && !work.GetRecreates()
+	case work.GetRecreates():
+		return id != "" && work.GetFromBucket() && (hasVolume || hasDatabase)
+	}
+	return id != "" && work.GetAt() == nil
+}
+
+// checkBackup checks what a job says about its backup.
+func checkBackup(spec *jobpb.Spec) error {
+	work := spec.GetBackup()
+	allowed := []backuppb.Reason{
+		backuppb.Reason_REASON_UNSPECIFIED, backuppb.Reason_REASON_REQUEST, backuppb.Reason_REASON_RESTORE,
+	}
+	if !work.GetOnMachines() {
+		allowed = append(allowed, backuppb.Reason_REASON_REMOVAL)
+	}
+	switch {
+	case work == nil:
+		return nil
+	case !spec.BacksUpWorkspace():
+		return errs.New(errs.Invalid, "a job %q makes no backup of a workspace: leave that out", spec.Verb())
+	case work.GetCopyOf() != "" || !slices.Contains(allowed, work.GetReason()):
+		return errs.New(errs.Invalid, `only the cluster makes such backups: use "waypoint backup now"`)
+	}
+	return nil
+}
+
+// needsVersion7 reports whether a job has fields by which servers of release 0.4 would not decide.
+func needsVersion7(spec *jobpb.Spec) bool {
+	work := spec.GetCheckpoint()
+	return state.FirstRelease(spec) == "0.5" || spec.GetBackup() != nil || spec.GetAfter() != "" ||
+		work.GetExact() || work.GetKeepsPresent()
 }
 
 // volumeName matches the names that Docker accepts for volumes.
@@ -214,14 +269,27 @@ func checkFiles(spec *jobpb.Spec) error {
 	_, isKnown := jobpb.FilesWork_Access_name[int32(work.GetAccess())]
 	replaces := work.GetAccess() == jobpb.FilesWork_ACCESS_REPLACE
 	switch {
+	case work.GetRestore() != nil && !isValidFilesRestore(spec):
+		return errs.New(errs.Invalid, "a restore of files needs a time, and at most one new path or valid name of a volume")
 	case !spec.ServesFiles():
 		return nil
 	case !isKnown || work.GetAccess() == jobpb.FilesWork_ACCESS_UNSPECIFIED || replaces == spec.ServesFilesBesideApps():
 		return errs.New(errs.Invalid, "a job %q cannot have the access %s", spec.Verb(), work.GetAccess())
 	case spec.GetApp() != "" || spec.GetFork() != nil || !filepath.IsLocal("./"+work.GetPath()):
 		return errs.New(errs.Invalid, "a job %q needs a path inside its volume, and no app or fork", spec.Verb())
-	case work.Writes() && spec.GetBackupAt() != nil:
+	case work.Writes() && spec.GetBackupAt() != nil && work.GetRestore() == nil:
 		return errs.New(errs.Invalid, "snapshots and backups cannot be changed: leave out the time")
 	}
 	return nil
+}
+
+func isValidFilesRestore(spec *jobpb.Spec) bool {
+	work := spec.GetFiles().GetRestore()
+	switch {
+	case !spec.ServesFilesBesideApps() || !spec.GetFiles().Writes() || !spec.GetBackupAt().IsValid():
+		return false
+	case work.GetToVolume() != "":
+		return volumeName.MatchString(work.GetToVolume()) && work.GetToPath() == ""
+	}
+	return filepath.IsLocal("./" + work.GetToPath())
 }

@@ -94,6 +94,9 @@ func restoredBy(tx *state.Tx, job *jobpb.Job) *checkpointpb.Checkpoint {
 	if job.GetSpec().BeginsRehearsal() {
 		return tx.CheckpointOf(job)
 	}
+	if id := job.GetSpec().GetFork().GetCheckpointId(); id != "" && tx.ForkMadeBy(job.GetId()) != nil {
+		return tx.Checkpoint(id) // The state machine has found it in the fork's source.
+	}
 	if !job.GetSpec().RestoresWorkspace() && !job.GetSpec().RollsBackData() {
 		return nil
 	}

@@ -13,9 +13,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
@@ -225,12 +227,17 @@ func volumeOfJob(ctx context.Context, tx *state.Tx) (*deploymentpb.Volume, *volu
 		tx = tx.For(access.Everything())
 	}
 	p := tx.Project(spec.GetProject())
+	v := p.Volume(workspace, spec.GetVolume())
 	b := tx.VolumeBackups(spec.GetProject(), workspace, spec.GetVolume())
+	isAtItsTime := func(c *checkpointpb.Checkpoint) bool { return proto.Equal(c.GetTakenAt(), spec.GetBackupAt()) }
+	if v != nil && slices.ContainsFunc(tx.CheckpointsWith(spec.GetProject(), v), isAtItsTime) {
+		b = cmp.Or(tx.DefaultBackups(p, v), b) // The job asks for that very backup, and not for one of the volume's block.
+	}
 	readsBackup := forksBackup || (spec.ServesFiles() && spec.GetBackupAt() != nil)
 	if (!spec.AboutVolume() && !readsBackup) || b == nil {
 		return nil, nil, errs.New(errs.Invalid, "only a job about a volume can do this")
 	}
-	return p.Volume(workspace, spec.GetVolume()), b, nil
+	return v, b, nil
 }
 
 // Report records what the calling job has done.

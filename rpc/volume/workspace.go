@@ -47,6 +47,9 @@ func (s workspaceService) ListSources(
 		if v.GetWorkspace() != spec.GetFork().GetFrom() || p.Volume(spec.GetWorkspace(), v.GetName()) != nil {
 			continue
 		}
+		if c := tx.Checkpoint(spec.GetFork().GetCheckpointId()); c != nil && c.Volume(v.GetName()) == nil {
+			continue
+		}
 		described := describe(tx, p, v, s.cfg.Now())
 		if !v.Missing() || described.GetProblem() != "" {
 			list = append(list, described)

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
@@ -68,7 +69,12 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 	r := tx.RestoreMadeBy(job)
 	tx = tx.For(access.Everything()) // The state machine has checked that the submitter may read the checkpoint.
 	c := tx.Checkpoint(r.GetCheckpointId())
-	work := &workspacepb.GetWorkResponse{Restore: r, Trial: tx.Bucket().Trial()}
+	whole := tx.WholeOf(job)
+	isInPlace := whole.RollsBackData() && whole.GetCheckpoint().GetRestore() != nil
+	if isInPlace {
+		r, c = restoreInPlace(tx, job), state.RestoreSource(tx, whole)
+	}
+	work := &workspacepb.GetWorkResponse{Restore: r, Trial: tx.Bucket().Trial(), InPlace: isInPlace}
 	switch {
 	case r == nil:
 		return nil, errs.New(errs.PermissionDenied, "only a job that restores a workspace reads its backups")
@@ -90,11 +96,29 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 			return tx.ServingDeployment(ref) != nil
 		})
 		return work, nil
+	case c.GetSavedAt() == nil: // The workspace's own databases have the secrets.
+		return work, nil
 	case job.GetSpec().IsPart():
 		return work, s.addVolumeSecrets(tx, c, job.GetSpec().GetVolume(), work)
 	}
 	work.DatabaseSecrets, err = s.databaseSecrets(tx, c, r.GetWorkspace())
 	return work, err
+}
+
+// restoreInPlace describes a restore within an atomic update, which has no record, to the swaps of a backup. Its ID
+// names the volumes that they fetch. A repeated command has the same ID, and so removes what a lost job has left.
+func restoreInPlace(tx *state.Tx, job *jobpb.Job) *projectpb.Restore {
+	spec := tx.WholeOf(job)
+	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
+	r := &projectpb.Restore{Workspace: spec.GetWorkspace(), Phase: projectpb.Restore_PHASE_FETCHING, Id: id, CheckpointId: id}
+	if !work.GetRecreates() {
+		return r
+	}
+	r.Id = cmp.Or(job.GetSpec().GetPartOf().GetJobId(), job.GetId()) // The fetched volume may stay in use.
+	if tx.Project(spec.GetProject()).Volume(spec.GetWorkspace(), work.GetVolume()) != nil {
+		r.Volumes = []string{work.GetVolume()}
+	}
+	return r
 }
 
 // databaseSecrets returns the secrets that the databases of a checkpoint keep in a workspace. In a fork, the only such

@@ -5,11 +5,14 @@ package workspace
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/policypb"
@@ -125,11 +128,15 @@ func (s *Service) GetSources(
 		// A rehearsal starts the checkpoint's recipes.
 		NeedsCheckpoint: (hasSeveral || fork.GetIsRehearsal()) && fork.GetAt() == nil && tx.Meta().NodeVersion >= 6,
 	}
-	for _, db := range tx.Databases(&apppb.Ref{Project: fork.GetProject(), Workspace: fork.GetFrom()}) {
-		if db.GetState() == databasepb.State_STATE_DESTROYING {
-			continue
-		}
-		source := &workspacepb.Source{Status: members.Status(tx, db, tx.Meta().Time)}
+	kept := tx.Checkpoint(tx.Job(fork.GetJobId()).GetSpec().GetFork().GetCheckpointId())
+	answer.Checkpoint = kept.WithoutSecrets()
+	databases, err := databasesToFork(tx, fork, kept)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(databases)) {
+		db := databases[name]
+		source := &workspacepb.Source{Status: members.Status(tx, db, tx.Meta().Time), Name: name}
 		if fork.GetAt() != nil {
 			secrets, err := members.Secrets(db, s.cfg.Keyring.Open)
 			if err != nil {
@@ -140,6 +147,24 @@ func (s *Service) GetSources(
 		answer.Sources = append(answer.Sources, source)
 	}
 	return answer, nil
+}
+
+// databasesToFork returns the databases that have the data for a fork, by the names of their copies. The checkpoint is
+// nil unless the fork is of one.
+func databasesToFork(tx *state.Tx, fork *projectpb.Fork, c *checkpointpb.Checkpoint) (map[string]*databasepb.Database, error) {
+	found := map[string]*databasepb.Database{}
+	for _, saved := range c.GetDatabases() {
+		found[saved.GetName()] = state.ArchiveHolder(tx, saved.GetRecord())
+		if found[saved.GetName()] == nil {
+			return nil, errs.New(errs.NotFound, "database %s no longer has its backups of that time", saved.GetName())
+		}
+	}
+	for _, db := range tx.Databases(&apppb.Ref{Project: fork.GetProject(), Workspace: fork.GetFrom()}) {
+		if c == nil && db.GetState() != databasepb.State_STATE_DESTROYING && !state.IsKeptForBackup(db) {
+			found[db.Name()] = db
+		}
+	}
+	return found, nil
 }
 
 // FinishFork records that the calling job has copied all data.

@@ -98,6 +98,10 @@ var admitted = map[string]string{
 	"waypoint.bucket.BucketService/Setup":       "user",
 	"waypoint.bucket.BucketService/Get":         "user job",
 	"waypoint.bucket.BucketService/GetRecovery": "user",
+	"waypoint.bucket.BucketService/SetSchedule": "user",
+
+	"waypoint.history.HistoryService/List":        "user",
+	"waypoint.history.HistoryService/PlanRestore": "user",
 
 	"waypoint.port.PortService/List":         "user job",
 	"waypoint.port.PortService/Check":        "user job",

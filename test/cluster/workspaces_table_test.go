@@ -208,6 +208,8 @@ var confinements = []struct {
 	{"WorkspaceService/GetSources", otherJobs, ``},
 	{"WorkspaceService/FinishFork", otherJobs, ``},
 	{"WorkspaceService/Forget", otherJobs, ``},
+	{"HistoryService/List", refuses, `project:"shop" workspace:"default"`},
+	{"HistoryService/PlanRestore", refuses, `project:"shop" workspace:"default"`},
 	{"RestoreService/ListBackups", refuses, `project:"shop" workspace:"default"`},
 	{"RestoreService/GetWork", otherJobs, ``},
 	{"RestoreService/Advance", otherJobs, ``},

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"strings"
 	"time"
 
 	"waypoint/api/commandpb"
@@ -16,12 +15,14 @@ import (
 // need not fetch it again.
 const spareAge = time.Hour
 
-// nextOfSpares is like next, for destroying the databases that interrupted restores and rollbacks have fetched.
+// nextOfSpares is like next, for destroying the databases that interrupted restores and rollbacks have fetched, and
+// those whose backups from before a restore have ended.
 func nextOfSpares(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	wait := maxWait
 	for _, db := range tx.Databases(nil) {
 		project, workspace := db.GetApp().GetProject(), db.GetApp().GetWorkspace()
-		if !isSpare(db) || tx.Unrestored(project, workspace) || len(tx.UnfinishedJobs(project, workspace)) > 0 {
+		hasEnded := state.IsKeptForBackup(db) && tx.Checkpoint(db.GetKeptFor()) == nil
+		if !(state.IsSpare(db) || hasEnded) || tx.Unrestored(project, workspace) || len(tx.UnfinishedJobs(project, workspace)) > 0 {
 			continue
 		}
 		if left := lastUseOfSpare(tx, db).Add(spareAge).Sub(now); left > 0 {
@@ -40,24 +41,11 @@ func nextOfSpares(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	return nil, wait
 }
 
-// isSpare reports whether a restore or a rollback has made a database to replace another one, which it has not done.
-func isSpare(db *databasepb.Database) bool {
-	owner := db.GetSpec().GetOrigin().GetRestoreId()
-	if owner == "" || db.GetRename() != nil {
-		return false
-	}
-	return isOfRollback(db) || strings.HasSuffix(db.Name(), "-r"+strings.ToLower(owner[max(0, len(owner)-4):]))
-}
-
-func isOfRollback(db *databasepb.Database) bool {
-	return strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/")
-}
-
 // lastUseOfSpare returns when the last job has ended that could have used a spare database, or has tried to destroy it.
 // A rollback does not count, because the next one fetches a database of its own.
 func lastUseOfSpare(tx *state.Tx, db *databasepb.Database) (last time.Time) {
 	created := db.GetCreatedAt().AsTime()
-	if !isOfRollback(db) {
+	if !state.IsOfRollback(db) {
 		last = created
 	}
 	for _, job := range tx.JobsOfProject(db.GetApp().GetProject()) {

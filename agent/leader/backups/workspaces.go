@@ -4,10 +4,12 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
+	"waypoint/internal/clock"
 	"waypoint/internal/ids"
 )
 
@@ -16,11 +18,14 @@ const (
 	maxSaving = 2
 	// maxSavingRetry is the longest time after which a failed backup of a workspace is repeated.
 	maxSavingRetry = 15 * time.Minute
+	// maxCopyAge is how much older than the newest backup the state from before an update may be to reach the bucket.
+	maxCopyAge = 24 * time.Hour
 )
 
-// nextOfWorkspaces is like next, for the backups of whole workspaces to the cluster's bucket.
+// nextOfWorkspaces is like next, for the backups of whole workspaces: to the cluster's bucket, or else on the machines.
 func nextOfWorkspaces(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
-	if tx.BucketObstacle() != "" {
+	usesMachines := tx.Bucket() == nil && tx.Meta().NodeVersion >= 7
+	if tx.BucketObstacle() != "" && !usesMachines {
 		return nil, maxWait
 	}
 	saving := 0
@@ -28,27 +33,85 @@ func nextOfWorkspaces(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duratio
 		if !job.GetSpec().BacksUpWorkspace() || job.GetCreatedBy() != "" {
 			continue
 		}
-		if job.GetState() == jobpb.State_STATE_QUEUED && !tx.HasBackupRunner(job.GetSpec().GetTarget().GetHost()) {
+		if job.GetState() == jobpb.State_STATE_QUEUED && !state.HasRunnerFor(tx, job.GetSpec()) {
 			return &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: job.GetId()}}, 0
 		}
 		saving++
 	}
 	ready := slices.DeleteFunc(tx.WorkspaceBackups(""), func(b *state.WorkspaceBackup) bool { return !isReady(tx, b) })
-	if saving >= maxSaving || len(ready) == 0 {
+	var planned []plannedBackup
+	for _, b := range ready {
+		planned = append(planned, planBackups(tx, b)...)
+	}
+	if saving >= maxSaving || len(planned) == 0 {
 		return nil, maxWait
 	}
-	first := slices.MinFunc(ready, func(a, b *state.WorkspaceBackup) int { return savingDue(a).Compare(savingDue(b)) })
-	if wait := savingDue(first).Sub(now); wait > 0 {
+	first := slices.MinFunc(planned, func(a, b plannedBackup) int { return a.due.Compare(b.due) })
+	if wait := first.due.Sub(now); wait > 0 {
 		return nil, min(wait, maxWait)
 	}
-	project, workspace := first.Draft.GetProject(), first.Draft.GetWorkspace()
-	spec := &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP,
-		Project:   project,
-		Workspace: workspace,
-		Target:    &jobpb.Target{Host: tx.WorkspaceHost(project, workspace)},
+	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: first.spec}}, 0
+}
+
+// plannedBackup is a backup of a workspace that is due at some time.
+type plannedBackup struct {
+	spec *jobpb.Spec
+	due  time.Time
+}
+
+// planBackups returns the next backup of a workspace's present state, and those of its states from before updates.
+func planBackups(tx *state.Tx, b *state.WorkspaceBackup) []plannedBackup {
+	ref := state.WorkspaceOf(b.Draft)
+	withWork := func(work *jobpb.BackupWork) *jobpb.Spec {
+		spec := &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP,
+			Project:   ref.Project,
+			Workspace: ref.Workspace,
+			Target:    &jobpb.Target{Host: tx.WorkspaceHost(ref.Project, ref.Workspace)},
+		}
+		if tx.Meta().NodeVersion >= 7 {
+			spec.Backup = work
+		}
+		return spec
 	}
-	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
+	if tx.Bucket() == nil {
+		spec := withWork(&jobpb.BackupWork{OnMachines: true})
+		due, isNeeded := dueOnMachines(tx, b)
+		if !isNeeded || !state.HasRunnerFor(tx, spec) {
+			return nil
+		}
+		return []plannedBackup{{spec, due}}
+	}
+	if b.Changed {
+		work := &jobpb.BackupWork{Reason: backuppb.Reason_REASON_RELEASE}
+		return []plannedBackup{{withWork(work), savingDue(tx, b)}} // The present state goes first.
+	}
+	planned := []plannedBackup{{withWork(nil), savingDue(tx, b)}}
+	for _, c := range state.RollbackCheckpoints(tx, ref.Project, ref.Workspace) {
+		isRecent := b.Saved.GetTakenAt().AsTime().Sub(c.GetTakenAt().AsTime()) < maxCopyAge
+		if tx.Meta().NodeVersion >= 7 && isRecent && state.AwaitsCopy(tx, c) {
+			due := c.GetTakenAt().AsTime().Add(time.Duration(c.GetKept().GetCopies()) * maxSavingRetry)
+			planned = append(planned, plannedBackup{withWork(&jobpb.BackupWork{CopyOf: c.GetId()}), due})
+		}
+	}
+	return planned
+}
+
+// dueOnMachines returns when a workspace of a cluster without a bucket gets its next scheduled backup. It needs none
+// unless it has a volume with copies or a PostgreSQL database.
+func dueOnMachines(tx *state.Tx, b *state.WorkspaceBackup) (due time.Time, isNeeded bool) {
+	ref := state.WorkspaceOf(b.Draft)
+	last := b.Status.GetSince().AsTime()
+	for _, c := range state.KeptCheckpoints(tx, ref.Project, ref.Workspace) {
+		if c.GetReason() == backuppb.Reason_REASON_SCHEDULE {
+			last = clock.Later(last, c.GetTakenAt().AsTime())
+		}
+	}
+	due = last.Add(backup.DefaultEvery)
+	if failure := state.LastBackupFailure(tx, ref, true); failure != nil {
+		due = clock.Later(due, retryAt(due, failure.GetAt().AsTime(), maxSavingRetry))
+	}
+	return due, state.HasInstant(b.Draft)
 }
 
 // isReady reports whether a workspace needs backups, and can have one now. A backup waits for the end of a deployment,
@@ -73,7 +136,7 @@ func isReady(tx *state.Tx, b *state.WorkspaceBackup) bool {
 func hasShrunk(b *state.WorkspaceBackup) bool { return len(b.Draft.GetApps()) < len(b.Saved.GetApps()) }
 
 // savingDue returns when the next backup of a workspace is due.
-func savingDue(b *state.WorkspaceBackup) time.Time {
+func savingDue(tx *state.Tx, b *state.WorkspaceBackup) time.Time {
 	regular := b.Saved.GetTakenAt().AsTime()
 	switch {
 	case b.Changed:
@@ -81,7 +144,7 @@ func savingDue(b *state.WorkspaceBackup) time.Time {
 			regular = since
 		}
 	case hasShrunk(b):
-		regular = regular.Add(backup.Every)
+		regular = regular.Add(backup.Every(tx.Bucket()))
 	default:
 		regular = regular.Add(b.Every)
 	}

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state"
 )
 
 // operations holds the names of the apps and volumes that jobs work on or wait for. The name ""
@@ -36,9 +37,9 @@ func (ops operations) add(spec *jobpb.Spec) bool {
 	apps := scope{project: spec.GetProject(), workspace: spec.GetWorkspace()}
 	volumes := scope{project: spec.GetProject(), workspace: spec.GetWorkspace(), volumes: true}
 	if spec.BacksUpWorkspace() {
-		return ops.take(volumes, "")
+		return !state.UsesRepositories(spec) || ops.take(volumes, "")
 	}
-	if spec.RestoresWorkspace() && ops[volumes][""] {
+	if state.UsesRepositories(spec) && !spec.AboutVolume() && ops[volumes][""] {
 		return false // A backup of the workspace runs.
 	}
 	// The job takes its app even if its volume is not free, so that newer jobs do not overtake it.

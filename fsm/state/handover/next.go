@@ -33,7 +33,7 @@ func Next(w World, volumes []*copiespb.Volume) []*copiespb.Volume {
 		w.start(v)
 		w.addHolders(v, living)
 		w.dismissHolders(v, living)
-		pruneSnapshots(v)
+		w.pruneSnapshots(v)
 	}
 	return volumes
 }

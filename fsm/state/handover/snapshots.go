@@ -3,18 +3,20 @@ package handover
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/copiespb"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
 const (
 	// deploymentSnapshots is how many snapshots from before deployments a volume keeps for each app.
 	deploymentSnapshots = 3
-	// restoreSnapshots is how many snapshots from before restores a volume keeps.
+	// restoreSnapshots is how many snapshots from before restores a volume keeps at least.
 	restoreSnapshots = 2
 	// keptSnapshots bounds both kinds together, because an app leaves its snapshots behind when it is renamed.
 	keptSnapshots = 48
@@ -35,17 +37,19 @@ func FindSnapshot(v *copiespb.Volume, id string) *copiespb.Snapshot {
 
 // pruneSnapshots drops the old snapshots of a volume. A snapshot that is not taken yet pushes out no other, and none
 // is dropped before the writer has its files, because a restore may be about to read it.
-func pruneSnapshots(v *copiespb.Volume) {
+func (w World) pruneSnapshots(v *copiespb.Volume) {
 	if v.GetPhase() != starting && v.GetPhase() != active {
 		return
 	}
 	var kept []*copiespb.Snapshot
 	var restores, updates, takeovers, total int
 	byApp := map[string]int{}
+	isWayBack := w.waysBack(v)
 	for _, s := range slices.Backward(v.GetSnapshots()) {
 		keep := true
 		switch {
 		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP || s.GetInitial():
+		case s.GetKind() == copiespb.Snapshot_KIND_SCHEDULE: // It ends with its checkpoint, or when room is short.
 		case s.GetOfCheckpoint(): // It ends with its checkpoint.
 			byApp[s.GetApp()]++
 			total++
@@ -54,7 +58,7 @@ func pruneSnapshots(v *copiespb.Volume) {
 			keep = updates <= restoreSnapshots
 		case s.GetKind() == copiespb.Snapshot_KIND_RESTORE:
 			restores++
-			keep = restores <= restoreSnapshots
+			keep = restores <= restoreSnapshots || isWayBack[s.GetId()]
 		case s.GetKind() == copiespb.Snapshot_KIND_TAKEOVER:
 			takeovers++
 			keep = takeovers <= takeoverSnapshots
@@ -71,6 +75,29 @@ func pruneSnapshots(v *copiespb.Volume) {
 	}
 	slices.Reverse(kept)
 	v.Snapshots = kept
+}
+
+// waysBack returns the IDs of the snapshots from before restores that users may still need.
+func (w World) waysBack(v *copiespb.Volume) map[string]bool {
+	if w.BeforeVersion7 {
+		return nil
+	}
+	var snapshotIDs []string
+	var times []time.Time
+	for _, s := range slices.Backward(v.GetSnapshots()) {
+		if s.GetKind() == copiespb.Snapshot_KIND_RESTORE && s.GetRound() != nil && !s.GetOfCheckpoint() && !s.GetOfUpdate() {
+			snapshotIDs = append(snapshotIDs, s.GetId())
+			times = append(times, s.GetCreatedAt().AsTime())
+		}
+	}
+	if len(times) <= restoreSnapshots {
+		return nil
+	}
+	stays := map[string]bool{}
+	for i, isKept := range backup.StillRequested(times, times[0]) {
+		stays[snapshotIDs[i]] = isKept
+	}
+	return stays
 }
 
 // JobNeeding returns the ID of a job that needs a snapshot and has not ended, or "".
@@ -104,7 +131,7 @@ func (w World) Evict(v *copiespb.Volume, machine string, jobNeeding JobNeeding) 
 	}
 	for _, id := range Current(v, machine).GetEvict() {
 		s := FindSnapshot(v, id)
-		if !s.IsEvictable() {
+		if !v.MayEvict(s) {
 			continue
 		}
 		if err := DeleteSnapshots(v, []string{id}, jobNeeding); err != nil {

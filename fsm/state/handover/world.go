@@ -39,6 +39,8 @@ type World struct {
 	// BeforeVersion6 is true until version 6 of the node protocol is active. Until then, all decisions must be those of
 	// release 0.3.
 	BeforeVersion6 bool
+	// BeforeVersion7 is the same for version 7, and release 0.4.
+	BeforeVersion7 bool
 	// Machines are the registered machines, sorted by name.
 	Machines []Machine
 	// Mounted has the IDs of the volumes that a deployment mounts.

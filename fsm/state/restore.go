@@ -1,0 +1,151 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/backup"
+)
+
+// This file says from what a workspace can go back.
+
+// maxCopyAttempts is how many jobs try to save the state from before an update.
+const maxCopyAttempts = 3
+
+// RestoreSource returns a checkpoint with just the parts that a restore in place brings back, or nil if its source is
+// gone. The checkpoint is made up if that source is a snapshot, or a time in the archive of a database.
+func RestoreSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
+	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
+	switch {
+	case work.GetSourceId() != "":
+		return archiveAsSource(tx, spec)
+	case work.GetVolume() != "" && !work.GetFromBucket():
+		return snapshotAsSource(tx, spec)
+	}
+	c := proto.CloneOf(tx.Checkpoint(id))
+	isAtItsPlace := c.GetKept() != nil
+	if work.GetFromBucket() {
+		isAtItsPlace = c.GetSavedAt() != nil
+	}
+	if !isAtItsPlace || WorkspaceOf(c) != WorkspaceOf(spec) {
+		return nil
+	}
+	isWhole := work.GetVolume() == "" && work.GetDatabase() == ""
+	c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool {
+		if work.GetFromBucket() && db.GetRepository() == nil {
+			return true
+		}
+		return db.GetName() != work.GetDatabase() && (!isWhole || db.GetRecord().IsFormer())
+	})
+	if isWhole {
+		return c // A volume that is left out must not count as a newer one, so it stays in the list.
+	}
+	c.Apps = nil
+	c.Volumes = slices.DeleteFunc(c.Volumes, func(v *checkpointpb.Volume) bool {
+		return v.GetName() != work.GetVolume() || v.GetBackupId() == ""
+	})
+	if len(c.GetVolumes())+len(c.GetDatabases()) == 0 {
+		return nil
+	}
+	return c
+}
+
+func snapshotAsSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
+	v := tx.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetCheckpoint().GetRestore().GetVolume())
+	s := handover.FindSnapshot(v, spec.GetCheckpoint().GetId())
+	if s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
+		return nil
+	}
+	return &checkpointpb.Checkpoint{
+		Id:        s.GetId(),
+		Project:   spec.GetProject(),
+		Workspace: spec.GetWorkspace(),
+		TakenAt:   s.GetCreatedAt(),
+		Volumes:   []*checkpointpb.Volume{{Name: v.GetName(), Id: v.GetId(), SnapshotId: s.GetId()}},
+	}
+}
+
+func archiveAsSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
+	work := spec.GetCheckpoint().GetRestore()
+	record := proto.CloneOf(tx.Database(work.GetSourceId()))
+	if record.GetSpec() == nil || WorkspaceOf(record.GetApp()) != WorkspaceOf(spec) {
+		return nil
+	}
+	record.Spec.Replaced = false // It was in use at that time.
+	return &checkpointpb.Checkpoint{
+		Id:        record.GetId(),
+		Project:   spec.GetProject(),
+		Workspace: spec.GetWorkspace(),
+		TakenAt:   work.GetAt(),
+		Databases: []*checkpointpb.Database{{Name: work.GetDatabase(), Record: record}},
+	}
+}
+
+// ArchiveHolder returns the database that has the backups which an earlier record of a database was using, or nil.
+func ArchiveHolder(tx *Tx, record *databasepb.Database) *databasepb.Database {
+	ref := &apppb.Ref{Project: record.GetApp().GetProject(), Workspace: record.GetApp().GetWorkspace()}
+	for _, db := range tx.Databases(ref) {
+		if db.GetState() == databasepb.State_STATE_READY && db.ArchiveOf(record) != nil {
+			return db
+		}
+	}
+	return nil
+}
+
+// DatabaseRetention returns how far back the backups of a database must reach. With a bucket, that is as far as the
+// cluster's minimum, and as the oldest saved checkpoint that has the database.
+func DatabaseRetention(tx *Tx, db *databasepb.Database, now time.Time) time.Duration {
+	keep := db.GetSpec().GetBackupKeep().AsDuration()
+	location := db.GetSpec().Location()
+	if location == "" || tx.Bucket() == nil {
+		return keep
+	}
+	keep = max(keep, backup.MinKeep(tx.Bucket()))
+	for _, c := range tx.Checkpoints(db.GetApp().GetProject(), db.GetApp().GetWorkspace()) {
+		if slices.ContainsFunc(c.Stores(), func(s *backuppb.Store) bool { return s.Location() == location }) {
+			const margin = time.Hour // Backups expire when the next one ends, and by their member's clock.
+			return max(keep, now.Sub(c.GetTakenAt().AsTime())+margin)
+		}
+	}
+	return keep
+}
+
+// ArchiveReaches reports whether the backups of a database still cover a time.
+func ArchiveReaches(tx *Tx, db *databasepb.Database, at, now time.Time) bool {
+	return db.Keeps(at, now) || now.Sub(at) < DatabaseRetention(tx, db, now)
+}
+
+// AwaitsCopy reports whether the bucket should get a kept checkpoint, and can. The checkpoint may be nil. Plain volumes
+// and Redis have nothing of its instant, so a workspace with them has no such backups.
+func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {
+	kept := c.GetKept()
+	precedesUpdate := len(kept.GetDeployments()) > 0 && !kept.IsOpen() && len(c.GetApps()) > 0
+	isSinceSetup := c.GetTakenAt().AsTime().After(tx.backupsBegan().AsTime())
+	if !precedesUpdate || !isSinceSetup || kept.GetCopies() >= maxCopyAttempts || CheckSnapshots(tx, c) != nil {
+		return false
+	}
+	isCopy := func(other *checkpointpb.Checkpoint) bool { return other.GetOriginal().GetId() == c.GetId() }
+	if slices.ContainsFunc(tx.Checkpoints(c.GetProject(), c.GetWorkspace()), isCopy) {
+		return false
+	}
+	lacksFiles := func(v *checkpointpb.Volume) bool {
+		return v.GetId() == "" && !tx.Project(c.GetProject()).LeavesOut(c.GetWorkspace(), v.GetName())
+	}
+	lacksRows := func(db *checkpointpb.Database) bool {
+		record := db.GetRecord()
+		now := tx.Database(record.GetId())
+		isArchived := db.GetLsn() != "" && record.GetBackups().GetFullAt() != nil
+		isInPlace := now.Name() == db.GetName() && now.GetSpec().Location() == record.GetSpec().Location()
+		return !record.GetSpec().GetLeftOut() && !(isArchived && isInPlace)
+	}
+	return !slices.ContainsFunc(c.GetVolumes(), lacksFiles) && !slices.ContainsFunc(c.GetDatabases(), lacksRows)
+}

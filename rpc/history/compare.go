@@ -1,0 +1,100 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
+)
+
+// Compare says what a return to a kept or a saved checkpoint would do to what a workspace has now. Only for a kept one
+// does the result name an obstacle in its data.
+func Compare(tx *state.Tx, c, present *checkpointpb.Checkpoint, now time.Time) *checkpointpb.Rollback {
+	r := &checkpointpb.Rollback{Checkpoint: c.WithoutSecrets()}
+	compareVolumes(tx, r, present)
+	compareDatabases(tx, r, present, now)
+	compareApps(tx, r, present)
+	return r
+}
+
+func compareVolumes(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointpb.Checkpoint) {
+	c := r.GetCheckpoint()
+	isKept := c.GetKept() != nil
+	if err := state.CheckSnapshots(tx, c); err != nil && isKept {
+		r.Obstacle = err.Error()
+	}
+	for _, v := range present.GetVolumes() {
+		then := c.Volume(v.GetName())
+		switch {
+		case then.GetBackupId() != "", isKept && then.GetId() != "":
+			r.Volumes = append(r.Volumes, v.GetName())
+		case isKept && then != nil && then.GetFailure() == "":
+			r.Stays = append(r.Stays, "volume "+v.GetName()+", because the machines keep no backups of a plain volume")
+		case then != nil:
+			r.Stays = append(r.Stays, "volume "+v.GetName()+", which the backup lacks")
+		case tx.Copies(v.GetId()).InitialSnapshot() != nil:
+			r.NewerVolumes = append(r.NewerVolumes, v.GetName())
+		default:
+			r.Stays = append(r.Stays, "volume "+v.GetName()+", which is newer than the backup")
+		}
+	}
+}
+
+func compareDatabases(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointpb.Checkpoint, now time.Time) {
+	c := r.GetCheckpoint()
+	isKept := c.GetKept() != nil
+	for _, db := range c.GetDatabases() {
+		switch {
+		case db.GetRecord().IsFormer():
+		case db.GetRepository() != nil:
+			r.Databases = append(r.Databases, db.GetName())
+		case isKept && db.GetLsn() != "":
+			r.Databases = append(r.Databases, db.GetName())
+			r.Obstacle = cmp.Or(r.GetObstacle(), tx.DatabaseObstacle(c, db, now))
+		case isKept && db.GetFailure() == "":
+			r.Stays = append(r.Stays, "database "+db.GetName()+", because Redis cannot return to an instant")
+		default:
+			r.Stays = append(r.Stays, "database "+db.GetName()+", which the backup lacks")
+		}
+	}
+	for _, db := range present.GetDatabases() {
+		if c.Database(db.GetName()) == nil && !db.GetRecord().IsFormer() {
+			r.Stays = append(r.Stays, "database "+db.GetName()+", which is newer than the backup")
+		}
+	}
+}
+
+func compareApps(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointpb.Checkpoint) {
+	serving := map[string]uint64{}
+	for _, app := range present.GetApps() {
+		serving[app.GetName()] = app.GetVersion()
+	}
+	for _, app := range r.GetCheckpoint().GetApps() {
+		name, version := app.GetName(), app.GetVersion()
+		switch serving[name] {
+		case version:
+			r.Apps = append(r.Apps, fmt.Sprintf("%s stays at v%d", name, version))
+		case 0:
+			r.Apps = append(r.Apps, fmt.Sprintf("%s comes back with v%d", name, version))
+		default:
+			r.Apps = append(r.Apps, fmt.Sprintf("%s goes from v%d to v%d", name, serving[name], version))
+		}
+		delete(serving, name)
+		exists := tx.Deployment(app.GetDeploymentId()).GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED
+		recipe := tx.Recipe(app.GetDeploymentId())
+		if !exists && recipe == nil {
+			r.Obstacle = cmp.Or(r.GetObstacle(), fmt.Sprintf("v%d of app %s is destroyed, and cannot be started again", version, name))
+		}
+		for _, mount := range recipe.GetLeftOut() {
+			r.Stays = append(r.Stays, "app "+name+": "+mount)
+		}
+	}
+	for name := range serving {
+		r.Apps = append(r.Apps, name+" is destroyed, because it did not serve then")
+	}
+	slices.Sort(r.Apps)
+}

@@ -1,0 +1,158 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/ids"
+)
+
+// databaseSource is what a database comes back from: a backup of the workspace, or a time in an archive.
+type databaseSource struct {
+	entry  *entry               // nil for a time in an archive
+	holder *databasepb.Database // has the archive; nil if only the bucket has it
+	at     time.Time
+	text   string // for display
+}
+
+// archiveAt returns the database whose archive has the rows that a name stood for at a time, or nil. The second result
+// is an earlier time if the workspace was held for an update that has failed, whose rows never served.
+func (p *planner) archiveAt(name string, at time.Time) (*databasepb.Database, time.Time) {
+	for _, db := range p.tx.Databases(&apppb.Ref{Project: p.Project, Workspace: p.Workspace}) {
+		since := cmp.Or(db.GetInUseSince(), db.GetCreatedAt()).AsTime()
+		hasServed := db.Name() == name && !db.IsFormer()
+		if db.IsFormer() && db.GetRename().GetPreviousName() == name {
+			hasServed = at.Before(db.GetInUseUntil().AsTime())
+		}
+		hasBackups := db.GetState() == databasepb.State_STATE_READY && !db.GetSpec().GetDisposable()
+		if !hasServed || !hasBackups || at.Before(since) || !state.ArchiveReaches(p.tx, db, at, p.now) {
+			continue
+		}
+		if earlier := db.GetSpec().GetOrigin().GetPredecessors(); len(earlier) > 0 {
+			end := earlier[len(earlier)-1].GetUntil().AsTime()
+			if at.After(end) && at.Before(db.GetCreatedAt().AsTime()) {
+				return db, end
+			}
+		}
+		return db, at
+	}
+	return nil, at
+}
+
+func (p *planner) chooseForDatabase(name string) (databaseSource, error) {
+	hasDatabase := func(e *entry) bool { return slices.Contains(e.GetDatabases(), name) }
+	e, err := p.choose("database "+name, hasDatabase)
+	if err != nil {
+		return databaseSource{}, err
+	}
+	isNamed := p.req.GetId() != "" || (e != nil && precedes(e, p.req.GetBefore()))
+	if p.until.After(p.now) { // The user's clock may be ahead.
+		p.until = p.now
+	}
+	if holder, at := p.archiveAt(name, p.until); holder != nil && !isNamed {
+		if isRedis(holder) {
+			return databaseSource{holder: holder, at: at, text: "its last backup until " + p.timeAndAge(at)}, nil
+		}
+		p.plan.At = timestamppb.New(at)
+		p.plan.FromMachines = holder.GetSpec().Location() == ""
+		return databaseSource{holder: holder, at: at, text: p.timeAndAge(at)}, nil
+	}
+	if e == nil && p.until.IsZero() {
+		return databaseSource{}, errs.New(errs.NotFound, "no backup of the workspace has database %s: name a time with -at", name)
+	}
+	if e == nil {
+		return databaseSource{}, p.errNoBackup("database "+name, hasDatabase)
+	}
+	c := e.saved
+	if p.keepsDatabase(e, name) {
+		c = e.kept
+	}
+	source := databaseSource{entry: e, at: e.time(), text: p.take(e, c == e.kept)}
+	record := c.Database(name).GetRecord()
+	source.holder = state.ArchiveHolder(p.tx, record)
+	if isRedis(record) {
+		source.at = c.GetSavedAt().AsTime() // The job that has saved the checkpoint has made such a backup.
+	}
+	return source, nil
+}
+
+// planDatabase plans the restore of one database.
+func (p *planner) planDatabase(name string) error {
+	source, err := p.chooseForDatabase(name)
+	if err != nil {
+		return err
+	}
+	if as := p.req.GetAs(); as != "" {
+		p.say("The new database %s gets the data that %s had at %s.", as, name, source.text)
+		p.plan.Done = fmt.Sprintf(`Look at the copy with "%s".`, p.command("database connect", as))
+		return p.addDatabaseCopy(name, as, source)
+	}
+	p.say("Database %s returns to %s.", name, source.text)
+	p.sayNotes()
+	p.plan.Done = fmt.Sprintf("Database %s is restored.", name)
+	present := p.database(name)
+	if present == nil {
+		if source.entry == nil || source.entry.saved == nil {
+			return errs.New(errs.NotFound, `database %s no longer exists: add -as=%[1]s`, name)
+		}
+		p.addFramed(source.entry.saved.GetId(), &jobpb.RestoreWork{Database: name, FromBucket: true, Recreates: true})
+		return nil
+	}
+	if present.IsFormer() {
+		return errs.New(errs.Conflict, "no app uses database %s: add -as=NAME for a copy with its earlier data", name)
+	}
+	p.say("All writes since %s are dropped from it.", p.timeText(source.at))
+	p.sayMayNotFit()
+	switch e := source.entry; {
+	case isRedis(present):
+		return p.planRedis(name, source)
+	case e == nil:
+		p.addFramed("", &jobpb.RestoreWork{Database: name, SourceId: source.holder.GetId(), At: p.plan.GetAt()})
+	case p.plan.GetFromMachines():
+		p.addFramed(e.kept.GetId(), &jobpb.RestoreWork{Database: name})
+	default:
+		p.addFramed(e.saved.GetId(), &jobpb.RestoreWork{Database: name, FromBucket: true})
+	}
+	return nil
+}
+
+// addDatabaseCopy appends the job that makes a new database with earlier data of the named one.
+func (p *planner) addDatabaseCopy(name, as string, source databaseSource) error {
+	work := &jobpb.DatabaseWork{Name: source.holder.Name(), As: as, At: timestamppb.New(source.at)}
+	if source.holder == nil {
+		if p.database(name) == nil {
+			return errs.New(errs.Conflict, "database %s no longer exists: restore it without -as", name)
+		}
+		work.Name = name
+		work.From = source.entry.saved.Database(name).GetRepository().GetStore().Location()
+	}
+	p.addJob(jobpb.Operation_OPERATION_DATABASE_RESTORE).Database = work
+	return nil
+}
+
+// planRedis plans a copy that takes the database's place. An atomic update could not bring the present data back.
+func (p *planner) planRedis(name string, source databaseSource) error {
+	const maxStem = 12
+	stem := name[:min(len(name), maxStem)]
+	id := strings.ToLower(ids.New())
+	restored, former := stem+"-new"+id[len(id)-4:], stem+"-old"+id[len(id)-4:]
+	if err := p.addDatabaseCopy(name, restored, source); err != nil {
+		return err
+	}
+	p.addJob(jobpb.Operation_OPERATION_DATABASE_REPLACE).Database = &jobpb.DatabaseWork{Name: name, With: restored, As: former}
+	p.say("Redis cannot go back after a failure. So a restored copy takes its place while the apps run, which cuts their "+
+		"connections. The present data stays in the database %s, until you destroy that.", former)
+	p.plan.Question = "Restore it?"
+	p.plan.Undo = p.command("database replace", name, "-with="+former)
+	return nil
+}

@@ -1,0 +1,95 @@
+// Package history shows the earlier states of a workspace as one list of backups, and plans the jobs that go back to
+// them. The command line and the web UI show its plans, and submit their jobs.
+//
+// It changes nothing, and must not know how a job restores.
+package history
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/historypb"
+	"waypoint/api/policypb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/access"
+	"waypoint/rpc/call"
+	"waypoint/rpc/names"
+)
+
+// historyVersion is the version of the node protocol from which all servers know the jobs of a plan.
+const historyVersion = 7
+
+// Config holds the dependencies of the service.
+type Config struct {
+	State *call.State
+	Now   func() time.Time // the cluster's time
+}
+
+// Service implements historypb.HistoryServiceServer.
+type Service struct {
+	historypb.UnimplementedHistoryServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Register adds the service to a server.
+func (s *Service) Register(r grpc.ServiceRegistrar) { historypb.RegisterHistoryServiceServer(r, s) }
+
+// List returns the backups of a workspace.
+func (s *Service) List(ctx context.Context, req *historypb.ListRequest) (*historypb.ListResponse, error) {
+	w, err := s.open(ctx, req.GetProject(), req.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	var backups []*historypb.Backup
+	for _, e := range w.entries {
+		backups = append(backups, e.Backup)
+	}
+	answer := &historypb.ListResponse{}
+	answer.Backups, answer.NextPageToken, err = call.Page(req, backups, call.Same)
+	return answer, err
+}
+
+// PlanRestore says what a restore would do now, and which jobs do it.
+func (s *Service) PlanRestore(ctx context.Context, req *historypb.PlanRequest) (*historypb.Plan, error) {
+	w, err := s.open(ctx, req.GetProject(), req.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	return w.plan(req)
+}
+
+func (s *Service) open(ctx context.Context, project, name string) (*workspace, error) {
+	name = cmp.Or(name, names.DefaultWorkspace)
+	if err := cmp.Or(names.Check("project", project), names.Check("workspace", name)); err != nil {
+		return nil, err
+	}
+	scope := call.From(ctx).Scope
+	if err := scope.Check(policypb.Right_RIGHT_READ, access.Object{Project: project, Workspace: name}); err != nil {
+		return nil, err
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if tx.Meta().NodeVersion < historyVersion {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+	}
+	isAdmin := scope.Holds(policypb.Right_RIGHT_ADMINISTER) == nil
+	w := load(tx, state.WorkspaceRef{Project: project, Workspace: name}, isAdmin, s.cfg.Now())
+	switch {
+	case len(w.entries) > 0:
+	case tx.Project(project) == nil:
+		return nil, errs.New(errs.NotFound, `there is no project %s, and no backup of one: see "waypoint project list"`, project)
+	case name != names.DefaultWorkspace && tx.WorkspaceContents(project, name).IsEmpty():
+		return nil, errs.New(errs.NotFound, `project %s has no workspace %s, and no backup of one: see "waypoint workspace list"`,
+			project, name)
+	}
+	return w, nil
+}

@@ -1,0 +1,211 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
+	"waypoint/api/databasepb"
+	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/database/engines"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/backup"
+)
+
+// This file has what all plans share. The files site.go, volume.go and database.go plan for each kind of target.
+
+const (
+	// framed describes the atomic update in which a restore runs if it can.
+	framed = "Visitors wait while the apps restart, or see the maintenance page. A failure changes nothing."
+	// forced takes the place of that for a restore with force.
+	forced = "The restore goes on although the present state cannot be saved, or an app does not start. " +
+		"What cannot be saved does not come back after a failure."
+)
+
+// planner makes one plan.
+type planner struct {
+	*workspace
+	req   *historypb.PlanRequest
+	until time.Time // the zero time stands for the newest backup
+	plan  *historypb.Plan
+}
+
+func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
+	if err := checkRequest(req); err != nil {
+		return nil, err
+	}
+	p := &planner{workspace: w, req: req, plan: &historypb.Plan{}}
+	if req.GetAt() != nil {
+		p.until = req.GetAt().AsTime()
+	}
+	name, path, hasPath := strings.Cut(req.GetTarget(), ":")
+	isVolume, isDatabase := w.knowsVolume(name), w.knowsDatabase(name)
+	var err error
+	switch {
+	case req.GetTarget() == "":
+		err = p.planSite()
+	case isVolume && hasPath && path != "":
+		err = p.planFiles(name, path)
+	case isVolume && (hasPath || !isDatabase):
+		err = p.planVolume(name)
+	case isVolume && w.present.Database(name) == nil:
+		err = p.planVolume(name)
+	case isDatabase && !hasPath:
+		if isVolume {
+			p.say("This is the database %s. For the volume of that name, write %q.", name, name+":")
+		}
+		err = p.planDatabase(name)
+	default:
+		err = errs.New(errs.NotFound, `workspace %s has no such volume or database as %q, and no backup of one: `+
+			`see "waypoint volume list" and "waypoint database list"`, w.Workspace, name)
+	}
+	return p.plan, err
+}
+
+func checkRequest(req *historypb.PlanRequest) error {
+	const maxOffset = 24 * 60 * 60
+	choices := 0
+	for _, isGiven := range []bool{req.GetId() != "", req.GetAt() != nil, req.GetBefore() != ""} {
+		if isGiven {
+			choices++
+		}
+	}
+	_, path, _ := strings.Cut(req.GetTarget(), ":")
+	switch {
+	case choices > 1:
+		return errs.New(errs.Invalid, "name one backup: by its ID, with -at, or with -before")
+	case req.GetAt() != nil && !req.GetAt().IsValid(), max(req.GetZoneOffset(), -req.GetZoneOffset()) > maxOffset:
+		return errs.New(errs.Invalid, "the time or its zone is out of range")
+	case req.GetDelete() && (path == "" || req.GetAs() != ""):
+		return errs.New(errs.Invalid, "-delete is for a path such as uploads:/2026, without -as")
+	case req.GetTarget() != "" && (req.GetNewest() || req.GetStartEmpty() || req.GetAllowMissingApps()):
+		return errs.New(errs.Invalid, "-newest, -start-empty and -allow-missing-apps are for a whole workspace")
+	}
+	return nil
+}
+
+func (w *workspace) knowsVolume(name string) bool {
+	return w.tx.Project(w.Project).Volume(w.Workspace, name) != nil ||
+		slices.ContainsFunc(w.entries, func(e *entry) bool { return e.hasVolume(name) })
+}
+
+func (w *workspace) knowsDatabase(name string) bool {
+	return w.database(name) != nil ||
+		slices.ContainsFunc(w.entries, func(e *entry) bool { return slices.Contains(e.GetDatabases(), name) })
+}
+
+// database returns the one that has a name now, or nil.
+func (w *workspace) database(name string) *databasepb.Database {
+	for _, db := range w.tx.Databases(&apppb.Ref{Project: w.Project, Workspace: w.Workspace}) {
+		if db.Name() == name {
+			return db
+		}
+	}
+	return nil
+}
+
+// isRedis reports whether a database can only return to the times of its backups.
+func isRedis(db *databasepb.Database) bool { return engines.TraitsOf(db).Snapshots }
+
+func (p *planner) say(format string, args ...any) {
+	p.plan.Effects = append(p.plan.Effects, fmt.Sprintf(format, args...))
+}
+
+func (p *planner) timeText(t time.Time) string {
+	zone := time.UTC
+	if p.req.GetZoneName() != "" {
+		zone = time.FixedZone(p.req.GetZoneName(), int(p.req.GetZoneOffset()))
+	}
+	return t.In(zone).Format(time.DateTime + " MST")
+}
+
+func (p *planner) timeAndAge(t time.Time) string {
+	return fmt.Sprintf("%s (%s ago)", p.timeText(t), amount.Span(p.now.Sub(t)))
+}
+
+// take makes an entry the plan's source, and returns a text such as "backup ID of TIME (scheduled, in the bucket)".
+func (p *planner) take(e *entry, fromMachines bool) string {
+	p.plan.Backup = e.Backup
+	p.plan.At = e.GetTakenAt()
+	p.plan.FromMachines = fromMachines
+	place := "in the bucket"
+	if fromMachines {
+		place = "on the machines"
+	}
+	return fmt.Sprintf("backup %s of %s (%s ago, %s, %s)",
+		e.GetId(), p.timeText(e.time()), amount.Span(p.now.Sub(e.time())), e.GetOccasion(), place)
+}
+
+// sayNotes repeats what is unusual about the plan's backup.
+func (p *planner) sayNotes() {
+	for _, note := range p.plan.GetBackup().GetNotes() {
+		p.say("That backup is %s.", note)
+	}
+}
+
+// sayMayNotFit warns that one part goes back without the others.
+func (p *planner) sayMayNotFit() {
+	if len(p.present.GetVolumes())+len(p.present.GetDatabases()) > 1 {
+		p.say("The apps and all other data stay as they are, so the restored part may no longer fit them.")
+	} else if len(p.present.GetApps()) > 0 {
+		p.say("The apps stay as they are, so the restored data may no longer fit their versions.")
+	}
+}
+
+// addJob appends a job in the workspace, which runs where the workspace's apps and databases are bound.
+func (p *planner) addJob(operation jobpb.Operation) *jobpb.Spec {
+	spec := &jobpb.Spec{
+		Operation: operation,
+		Project:   p.Project,
+		Workspace: p.Workspace,
+		Target:    &jobpb.Target{Host: p.tx.WorkspaceHost(p.Project, p.Workspace)},
+	}
+	p.plan.Jobs = append(p.plan.Jobs, spec)
+	return spec
+}
+
+// addFramed appends the job that goes back within an atomic update.
+func (p *planner) addFramed(sourceID string, work *jobpb.RestoreWork) {
+	work.Force = p.req.GetForce()
+	p.addJob(jobpb.Operation_OPERATION_DATA_ROLLBACK).Checkpoint = &jobpb.CheckpointWork{Id: sourceID, Restore: work}
+	if work.GetRecreates() {
+		return
+	}
+	p.plan.Question = "Restore it?"
+	if work.GetForce() {
+		p.say(forced)
+		return
+	}
+	p.say(framed)
+	p.sayKept()
+	p.plan.ForceAdvice = "If the present state cannot be saved, or a restored app does not start, add -force: " +
+		"the restore then goes on all the same."
+}
+
+func (p *planner) sayKept() {
+	p.say("The present state becomes a backup first, so you can undo this for %s.", amount.Span(backup.KeepRequested))
+}
+
+// addBackup appends the job that keeps the present state, for a restore that does not do so itself.
+func (p *planner) addBackup(onMachines bool, target string) {
+	p.plan.Question = "Restore it?"
+	if p.req.GetForce() {
+		p.say("No backup of the present state is made first.")
+		return
+	}
+	work := &jobpb.BackupWork{Reason: backuppb.Reason_REASON_RESTORE, OnMachines: onMachines, Target: target}
+	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_BACKUP).Backup = work
+	p.sayKept()
+	p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
+}
+
+// command returns a call of waypoint for the workspace.
+func (p *planner) command(verb string, args ...string) string {
+	words := []string{"waypoint", verb, "-project=" + p.Project, "-workspace=" + p.Workspace}
+	return strings.Join(append(words, args...), " ")
+}

@@ -1,0 +1,230 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/rpc/names"
+)
+
+// planSite plans the restore of the whole workspace.
+func (p *planner) planSite() error {
+	unfinished := p.tx.WorkspaceRestore(p.Project, p.Workspace)
+	if !unfinished.IsUnfinished() || p.req.GetAs() != "" {
+		unfinished = nil
+	}
+	isUnspecific := p.req.GetId() == "" && p.req.GetAt() == nil && p.req.GetBefore() == ""
+	if isUnspecific && unfinished.GetCheckpointId() != "" {
+		p.req.Id = unfinished.GetCheckpointId()
+	}
+	e, err := p.chooseForSite()
+	if err != nil {
+		return err
+	}
+	c := e.whole
+	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil
+	if e.saved != nil && (needsSteps || p.req.GetForce() || p.req.GetAs() != "") {
+		c = e.saved
+	} else if needsSteps {
+		return errs.New(errs.Invalid, "backup %s is only on the machines, and this needs one in the bucket: "+
+			`choose one from "waypoint backup list"`, e.GetId())
+	}
+	source := p.take(e, c == e.kept)
+	if p.req.GetAs() != "" {
+		return p.planFork(e, c, source)
+	}
+	p.say("Workspace %s of project %s returns to %s.", p.Workspace, p.Project, source)
+	p.sayNotes()
+	p.plan.Done = fmt.Sprintf("Workspace %s is as it was at %s.", p.Workspace, p.timeText(e.time()))
+	r := Compare(p.tx, c, p.present, p.now)
+	reason := ""
+	if c == e.saved {
+		reason = p.whyInSteps(r)
+	}
+	if reason == "" && !needsSteps {
+		p.sayChanges(r)
+		p.sayLaterRows(c)
+		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved})
+		if e.saved != nil && !p.req.GetForce() {
+			p.plan.ForceAdvice = "If the present state cannot be saved, or a restored app does not start, add -force: " +
+				"the restore then destroys the apps, replaces the data, and deploys the apps of the backup."
+		}
+		return nil
+	}
+	p.planSteps(r, reason, unfinished)
+	return nil
+}
+
+// whyInSteps says why a saved checkpoint cannot be restored within an atomic update, or returns "".
+func (p *planner) whyInSteps(r *checkpointpb.Rollback) string {
+	c := r.GetCheckpoint()
+	switch {
+	case p.req.GetForce():
+		return "-force asks for that"
+	case !p.isOwn(c):
+		return "the backup is of a workspace that was destroyed since"
+	case len(p.present.GetApps()) == 0 && len(c.GetApps()) > 0:
+		return "no app serves now"
+	case r.GetObstacle() != "":
+		return r.GetObstacle()
+	}
+	for _, app := range c.GetApps() {
+		isApp := func(known *projectpb.App) bool { return known.GetName() == app.GetName() }
+		if !slices.ContainsFunc(p.tx.Project(p.Project).GetApps(), isApp) {
+			return "the project no longer has the app " + app.GetName()
+		}
+	}
+	for _, v := range c.GetVolumes() {
+		switch now := p.present.Volume(v.GetName()); {
+		case now == nil:
+			return "volume " + v.GetName() + " no longer exists"
+		case now.GetId() == "" && v.GetBackupId() != "":
+			return "volume " + v.GetName() + " is a plain volume, which cannot go back after a failure"
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		switch now := p.database(db.GetName()); {
+		case db.GetRecord().IsFormer():
+		case now == nil:
+			return "database " + db.GetName() + " no longer exists"
+		case isRedis(now) && db.GetRepository() != nil:
+			return "database " + db.GetName() + " is Redis, which cannot go back after a failure"
+		}
+	}
+	return ""
+}
+
+// sayChanges says which versions come back, which writes are dropped, and what stays.
+func (p *planner) sayChanges(r *checkpointpb.Rollback) {
+	c := r.GetCheckpoint()
+	if len(r.GetApps()) > 0 {
+		p.say("Apps: %s.", strings.Join(r.GetApps(), "; "))
+	}
+	var dropped []string
+	for _, name := range r.GetDatabases() {
+		if p.database(name) != nil {
+			dropped = append(dropped, "database "+name)
+		}
+	}
+	for _, name := range r.GetVolumes() {
+		dropped = append(dropped, "volume "+name)
+	}
+	for _, name := range r.GetNewerVolumes() {
+		dropped = append(dropped, "volume "+name+", which is newer, and loses all that apps have written")
+	}
+	if len(dropped) > 0 {
+		p.say("All writes since %s are dropped from: %s.", p.timeText(c.GetTakenAt().AsTime()), strings.Join(dropped, "; "))
+	}
+	if len(r.GetStays()) > 0 {
+		p.say("This does not go back: %s.", strings.Join(r.GetStays(), "; "))
+	}
+	if len(dropped) > 1 && len(c.GetInexact()) > 0 {
+		p.say("The data is not all of one instant: %s.", strings.Join(c.GetInexact(), "; "))
+	}
+}
+
+// sayLaterRows says how to get the rows between a backup and the time that the user has asked for.
+func (p *planner) sayLaterRows(c *checkpointpb.Checkpoint) {
+	if p.req.GetAt() == nil || p.until.Sub(c.GetTakenAt().AsTime()) < time.Second {
+		return
+	}
+	for _, db := range c.GetDatabases() {
+		if source, _ := p.archiveAt(db.GetName(), p.until); source != nil && !isRedis(source) {
+			at := "-at=" + p.until.UTC().Format(time.RFC3339)
+			p.say("Later rows of database %s are left out, so that they match the files and versions. "+
+				"For those up to %s, run afterward: %s", db.GetName(), p.timeText(p.until), p.command("restore", at, db.GetName()))
+		}
+	}
+}
+
+// planSteps plans the restore that destroys the apps, replaces the data, and deploys the apps of the backup.
+func (p *planner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
+	c := r.GetCheckpoint()
+	work := p.stepsWork(c)
+	goesOn := unfinished.GetCheckpointId() == c.GetId()
+	work.Replace = !goesOn && !p.tx.WorkspaceContents(p.Project, p.Workspace).AppsAndData().IsEmpty()
+	r.NewerVolumes = nil // Only an atomic update empties them.
+	p.sayChanges(r)
+	p.sayLeftOut(c)
+	if work.GetReplace() {
+		p.say("All deployments are destroyed first%s. The site is down until the apps of the backup have started, "+
+			"and after a failure until you repeat the command.", prefixed(", because ", reason))
+		p.plan.Question = "Restore it?"
+		work.KeepsPresent = unfinished == nil
+	}
+	needsBucket := p.withoutInstant(p.present) != "" && p.tx.BackupRefusal(p.WorkspaceRef) == ""
+	switch {
+	case !work.GetKeepsPresent():
+	case p.req.GetForce():
+		p.say("The present state becomes a backup first if it can be saved. The replaced data is kept in any case.")
+	case needsBucket:
+		p.addBackup(false, "")
+	default:
+		p.sayKept()
+		p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
+	}
+	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = work
+}
+
+func (p *planner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
+	return &jobpb.CheckpointWork{
+		Id:               c.GetId(),
+		Exact:            true,
+		Newest:           p.req.GetNewest(),
+		StartEmpty:       p.req.GetStartEmpty(),
+		AllowMissingApps: p.req.GetAllowMissingApps(),
+		Restore:          &jobpb.RestoreWork{Force: p.req.GetForce()},
+	}
+}
+
+// sayLeftOut says what a saved checkpoint does not bring back.
+func (p *planner) sayLeftOut(c *checkpointpb.Checkpoint) {
+	if len(c.GetLeftOut()) > 0 && !c.GetPartial() {
+		p.say("The backup leaves out: %s.", strings.Join(c.GetLeftOut(), "; "))
+	}
+	hasArchive := func(db *checkpointpb.Database) bool { return db.GetRepository() != nil && db.GetLsn() != "" }
+	switch {
+	case !slices.ContainsFunc(c.GetDatabases(), hasArchive):
+	case p.req.GetNewest():
+		p.say("The databases also get all later changes that the bucket has, so rows may lack their files.")
+	default:
+		p.say("Rows from after that time are left out, although the bucket may have them. To get them too, add -newest.")
+	}
+}
+
+// planFork plans the restore of a checkpoint into a new workspace.
+func (p *planner) planFork(e *entry, c *checkpointpb.Checkpoint, source string) error {
+	name := p.req.GetAs()
+	if err := names.Check("workspace", name); err != nil {
+		return err
+	}
+	if name == p.Workspace {
+		return errs.New(errs.Invalid, "-as needs the name of a new workspace")
+	}
+	p.say("The new workspace %s gets the apps and the data of %s. Workspace %s stays as it is.", name, source, p.Workspace)
+	p.sayNotes()
+	p.plan.Done = fmt.Sprintf(`Workspace %s is a copy of %s as it was at %s. Remove it with "waypoint workspace destroy %[1]s".`,
+		name, p.Workspace, p.timeText(e.time()))
+	if c == e.saved {
+		p.sayLeftOut(c)
+		spec := p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE)
+		spec.Workspace = name
+		spec.Checkpoint = p.stepsWork(c)
+		return nil
+	}
+	at := c.GetTakenAt()
+	for _, s := range e.snapshots { // All were recorded at once, just after the checkpoint's instant.
+		at = cmp.Or(s.GetCreatedAt(), at)
+	}
+	spec := p.addJob(jobpb.Operation_OPERATION_WORKSPACE_FORK)
+	spec.Workspace = name
+	spec.Fork = &jobpb.ForkWork{From: p.Workspace, At: at, CheckpointId: c.GetId()}
+	return nil
+}

@@ -1,0 +1,212 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/internal/filetree"
+)
+
+// volumeSource is the backup from which a volume, or some of its files, come back.
+type volumeSource struct {
+	entry  *entry                 // nil for a backup of the volume's block
+	readAt *timestamppb.Timestamp // nil if its files can only be restored as a whole
+	text   string                 // for display
+}
+
+// chooseForVolume takes the newest of the workspace's backups, and of those that the volume's block makes.
+func (p *planner) chooseForVolume(name string) (volumeSource, error) {
+	hasVolume := func(e *entry) bool { return e.hasVolume(name) }
+	e, err := p.choose("volume "+name, hasVolume)
+	if err != nil {
+		return volumeSource{}, err
+	}
+	isNamed := p.req.GetId() != "" || (e != nil && precedes(e, p.req.GetBefore()))
+	if at, isExact := p.blockBackup(name); !isNamed && at != nil && (e == nil || at.AsTime().After(e.time())) {
+		if !isExact {
+			return volumeSource{readAt: timestamppb.New(p.until), text: "its last backup until " + p.timeText(p.until)}, nil
+		}
+		p.plan.At = at
+		return volumeSource{readAt: at, text: "its backup of " + p.timeAndAge(at.AsTime())}, nil
+	}
+	if e == nil {
+		return volumeSource{}, p.errNoBackup("volume "+name, hasVolume)
+	}
+	at := slices.IndexFunc(e.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == name })
+	return volumeSource{entry: e, readAt: e.GetVolumes()[at].GetReadAt(), text: p.take(e, e.snapshots[name] != nil)}, nil
+}
+
+// blockBackup returns the time of the newest backup of a volume's block that is old enough, or nil. If the state does
+// not list that backup, the result is an earlier one, and is not exact.
+func (p *planner) blockBackup(name string) (at *timestamppb.Timestamp, isExact bool) {
+	block := p.tx.Project(p.Project).BackupsOf(p.Workspace, name)
+	if !block.On() && !(block != nil && p.tx.VolumeBackups(p.Project, p.Workspace, name) == block) {
+		return nil, false
+	}
+	isOldEnough := func(t *timestamppb.Timestamp) bool {
+		return t != nil && (p.until.IsZero() || !t.AsTime().Truncate(time.Second).After(p.until))
+	}
+	if newest := block.GetStatus().GetBackedUpAt(); isOldEnough(newest) {
+		return newest, true
+	}
+	for _, t := range slices.Backward(block.GetContents().GetTimes()) {
+		if isOldEnough(t) {
+			return t, true
+		}
+	}
+	if oldest := block.GetContents().GetOldestAt(); isOldEnough(oldest) {
+		return oldest, false
+	}
+	return nil, false
+}
+
+// planVolume plans the restore of all files of a volume.
+func (p *planner) planVolume(name string) error {
+	source, err := p.chooseForVolume(name)
+	if err != nil {
+		return err
+	}
+	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
+	if p.req.GetAs() != "" {
+		return p.planVolumeCopy(name, record, source)
+	}
+	p.say("Volume %s gets the files of %s.", name, source.text)
+	p.sayNotes()
+	p.plan.Done = fmt.Sprintf("Volume %s is restored.", name)
+	e := source.entry
+	if record != nil && !record.Missing() && p.plan.GetAt() != nil {
+		p.say("All writes since %s are dropped from it.", p.timeText(p.plan.GetAt().AsTime()))
+	}
+	switch {
+	case e != nil && e.snapshots[name] != nil:
+		p.sayMayNotFit()
+		p.addFramed(e.GetId(), &jobpb.RestoreWork{Volume: name})
+	case e != nil && record == nil:
+		p.addFramed(e.saved.GetId(), &jobpb.RestoreWork{Volume: name, FromBucket: true, Recreates: true})
+	case e != nil && p.present.Volume(name).GetId() != "":
+		p.sayMayNotFit()
+		p.addFramed(e.saved.GetId(), &jobpb.RestoreWork{Volume: name, FromBucket: true})
+	case source.readAt == nil && !p.isOwn(e.saved):
+		return errOnlyWhole(e)
+	default:
+		p.sayMayNotFit()
+		p.say("The volume's apps stop while its files are replaced.")
+		p.keepVolume(record, name)
+		p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record).BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
+	}
+	return nil
+}
+
+func errOnlyWhole(e *entry) error {
+	return errs.New(errs.Conflict, "backup %s is of a volume or a workspace that was deleted since: "+
+		"restore the whole workspace beside this one with -as=NAME, and copy the files from there", e.GetId())
+}
+
+// keepVolume plans a backup of a volume's present files, before a restore changes a target in it.
+func (p *planner) keepVolume(record *deploymentpb.Volume, target string) {
+	p.plan.Question = "Restore it?"
+	block := p.tx.Project(p.Project).BackupsOf(p.Workspace, record.GetName())
+	switch {
+	case record.Missing():
+	case record.GetHasCopies():
+		p.addBackup(true, target)
+	case p.tx.BackupRefusal(p.WorkspaceRef) == "" && !p.tx.Project(p.Project).LeavesOut(p.Workspace, record.GetName()):
+		p.addBackup(false, target)
+	case block.On() && !p.req.GetForce():
+		p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_BACKUP, record).App = block.GetApp().GetApp()
+		p.say("The present files become a backup first, so you can undo this.")
+		p.plan.ForceAdvice = "If the present files cannot be saved, add -force: the restore then goes on without that."
+	default:
+		p.say("No backup of the present files is made first.")
+	}
+}
+
+func (p *planner) addVolumeJob(operation jobpb.Operation, record *deploymentpb.Volume) *jobpb.Spec {
+	spec := p.addJob(operation)
+	spec.Volume = record.GetName()
+	spec.Target.Host = record.Agent()
+	return spec
+}
+
+// addFilesJob appends the job that copies files from a backup while the apps run.
+func (p *planner) addFilesJob(record *deploymentpb.Volume, source volumeSource, name string, work *jobpb.FilesRestore) {
+	spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_FILES, record)
+	spec.BackupAt = source.readAt
+	spec.Files = &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_WRITE, Path: name, Restore: work}
+}
+
+// checkReadable refuses to copy single files from a backup that can only be restored as a whole.
+func checkReadable(record *deploymentpb.Volume, source volumeSource) error {
+	switch {
+	case record == nil || record.Missing():
+		return errs.New(errs.Conflict, "the volume no longer exists: restore all of it, without a path and without -as")
+	case source.readAt == nil:
+		return errOnlyWhole(source.entry)
+	}
+	return nil
+}
+
+// planVolumeCopy plans a new volume with the files of a backup.
+func (p *planner) planVolumeCopy(name string, record *deploymentpb.Volume, source volumeSource) error {
+	as := p.req.GetAs()
+	if err := checkReadable(record, source); err != nil {
+		return err
+	}
+	if p.tx.Project(p.Project).Volume(p.Workspace, as) != nil {
+		return errs.New(errs.AlreadyExists, "there is a volume %s already: choose another name with -as", as)
+	}
+	p.say("The new volume %s gets the files that %s has in %s.", as, name, source.text)
+	p.sayNotes()
+	p.addFilesJob(record, source, ".", &jobpb.FilesRestore{ToVolume: as})
+	p.plan.Done = fmt.Sprintf(`Look at the copy with "waypoint volume ls %s", and remove it with "waypoint volume remove %[1]s".`, as)
+	return nil
+}
+
+// planFiles plans the restore of one file or directory.
+func (p *planner) planFiles(volume, given string) error {
+	name, err := filetree.Clean(given)
+	if err != nil {
+		return err
+	}
+	source, err := p.chooseForVolume(volume)
+	if err != nil {
+		return err
+	}
+	record := p.tx.Project(p.Project).Volume(p.Workspace, volume)
+	if err := checkReadable(record, source); err != nil {
+		return err
+	}
+	target := volume + ":" + path.Join("/", name)
+	if as := p.req.GetAs(); as != "" {
+		if strings.Contains(as, "/") || as == "." || as == ".." {
+			return errs.New(errs.Invalid, "-as is the new name of the file or directory, without a slash")
+		}
+		beside := path.Join(path.Dir(name), as)
+		p.say("%s:/%s becomes a copy of %s from %s.", volume, beside, target, source.text)
+		p.addFilesJob(record, source, name, &jobpb.FilesRestore{ToPath: beside})
+		p.plan.Done = fmt.Sprintf("The copy is %s:/%s.", volume, beside)
+		return nil
+	}
+	p.say("%s comes back from %s, while the apps run.", target, source.text)
+	p.sayNotes()
+	if p.req.GetDelete() {
+		p.say("Files at that path are overwritten, and those that the backup lacks are deleted.")
+	} else {
+		p.say("Files at that path are overwritten. Those that the backup lacks stay.")
+	}
+	p.sayMayNotFit()
+	p.keepVolume(record, target)
+	p.addFilesJob(record, source, name, &jobpb.FilesRestore{Delete: p.req.GetDelete()})
+	p.plan.Done = target + " is restored."
+	return nil
+}
