@@ -25,6 +25,10 @@ type atomicUpdate struct {
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
 	interrupt context.CancelCauseFunc
 
+	// isForced lets a restore go on although its way back is incomplete, or its apps do not start.
+	isForced bool
+	unwell   error // what such a restore has found wrong with the apps
+
 	mu        sync.Mutex
 	postponed []func(context.Context) error
 }
@@ -41,7 +45,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 		}
 	}
 	// Visitors should not have to wait for a copy that is far behind.
-	if err := data.Copies(o.Job, o.AppRef("")).Flush(ctx); err != nil {
+	if err := tolerateUnsaved(ctx, o, data.Copies(o.Job, o.AppRef("")).Flush(ctx)); err != nil {
 		return err
 	}
 	unready, err := findUnready(ctx, o)
@@ -51,6 +55,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	changeCtx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, interrupt: interrupt}
+	u.isForced = o.Spec.GetCheckpoint().GetRestore().GetForce()
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
 	if err == nil {
@@ -61,7 +66,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	}
 	o.attempt.setUpdate(nil)
 	if err == nil {
-		return u.runPostponed(ctx)
+		return errors.Join(u.unwell, u.runPostponed(ctx))
 	}
 	if cause := context.Cause(changeCtx); cause != nil {
 		o.attempt.stop(cause)
@@ -89,7 +94,7 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 	}
 	o.attempt.update.checkpoint = c
 	err = o.Stage("copy checkpoint", "", func() (string, error) {
-		if err := data.AwaitDurable(ctx, o.data(), c); err != nil {
+		if err := tolerateUnsaved(ctx, o, data.AwaitDurable(ctx, o.data(), c)); err != nil {
 			return "", err
 		}
 		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_CHANGE)
@@ -101,10 +106,29 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 	if err := change(ctx); err != nil {
 		return err
 	}
-	if err := resumeApps(ctx, o); err != nil {
+	err = resumeApps(ctx, o)
+	if err == nil && o.attempt.update.unwell == nil {
+		err = o.Stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
+	}
+	return o.attempt.update.tolerateApps(ctx, err)
+}
+
+// tolerateUnsaved turns a fault in the way back into a warning, if the job is a restore with force.
+func tolerateUnsaved(ctx context.Context, o *operation, err error) error {
+	if err == nil || ctx.Err() != nil || !o.Spec.GetCheckpoint().GetRestore().GetForce() {
 		return err
 	}
-	return o.Stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
+	o.Printf("Warning: the present state may not be saved completely: %v\n", err)
+	return nil
+}
+
+// tolerateApps notes a failure of the apps for the end of a restore with force, which keeps the restored data.
+func (u *atomicUpdate) tolerateApps(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() != nil || !u.isForced {
+		return err
+	}
+	u.unwell = errors.Join(u.unwell, fmt.Errorf("the data is restored, but not all apps run: %w", err))
+	return nil
 }
 
 // commit makes the update final, once a takeover would keep what the new versions have written.

@@ -31,8 +31,11 @@ func checkRevertible(ctx context.Context, o *operation) error {
 			obstacles = append(obstacles, obstaclesOf(o.deployment(d), app.GetRelease().GetPlugin())...)
 		}
 	}
+	if o.Spec.RollsBackData() && len(obstacles) > 0 {
+		return errs.New(errs.Conflict, "nothing was changed, because a failure could not be reverted: %s", strings.Join(obstacles, "; "))
+	}
 	if o.Spec.RollsBackData() {
-		return refuseAtomic(obstacles)
+		return nil
 	}
 	api := databasepb.NewDatabaseServiceClient(o.Conn)
 	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: o.AppRef("")})

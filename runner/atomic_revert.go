@@ -49,6 +49,12 @@ func revertAfter(ctx context.Context, o *operation, failure error) error {
 		return fmt.Errorf(`%w; the workspace stays held until another job has reverted the update `+
 			`(see "waypoint status"), because this one could not: %v`, failure, err)
 	}
+	if unsaved := data.FirstFailure(left.GetCheckpoint()); unsaved != nil {
+		return fmt.Errorf("%w; the apps are as before, but not all data could go back: %v", failure, unsaved)
+	}
+	if o.Spec.RollsBackData() {
+		return fmt.Errorf("%w; the %s is reverted, and all apps and data are as before", failure, o.Spec.Verb())
+	}
 	return fmt.Errorf("%w; the update is reverted, and all apps and data are as before", failure)
 }
 
@@ -86,7 +92,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 		}
 	}
 	if c != nil {
-		if err := returnReleases(ctx, o, c); err != nil {
+		if err := returnReleases(ctx, o, c, nil); err != nil {
 			return err
 		}
 	}
@@ -166,8 +172,8 @@ func destroyNewVersions(ctx context.Context, o *operation) error {
 
 // returnReleases makes the deployments of a checkpoint serve, in an atomic update whose apps are stopped and have the
 // checkpoint's data. A deployment that is gone comes from its recipe. Apps that the checkpoint lacks stay stopped, and
-// are destroyed after the commit.
-func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+// are destroyed after the commit. Images is as for deployRecipes.
+func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint, images map[string]string) error {
 	gone := proto.CloneOf(c)
 	gone.Apps = nil
 	err := o.Stage("return releases", "", func() (string, error) {
@@ -196,7 +202,7 @@ func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoin
 	if err != nil || len(gone.GetApps()) == 0 {
 		return err
 	}
-	return deployRecipes(ctx, o, gone, nil)
+	return deployRecipes(ctx, o, gone, images)
 }
 
 // retireNewer keeps the serving deployments that a checkpoint does not name from starting on its data.

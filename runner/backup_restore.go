@@ -12,7 +12,6 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/recipepb"
 	"waypoint/errs"
-	"waypoint/internal/amount"
 	"waypoint/runner/data"
 )
 
@@ -31,11 +30,7 @@ func restoreBackup(ctx context.Context, o *operation) error {
 		s.Printf("nothing is left to restore\n")
 		return nil
 	}
-	err := s.Stage("images", "", func() (_ string, err error) {
-		s.restore.Images, err = data.RestoreImages(ctx, s.data(), s.restore.Work.GetCheckpoint())
-		return amount.Count(len(s.restore.Images), "image"), err
-	})
-	if err != nil {
+	if err := restoreImages(ctx, o, s.restore); err != nil {
 		return err
 	}
 	if s.restore.Phase() == projectpb.Restore_PHASE_DEPLOYING {

@@ -77,6 +77,9 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_ROLLBACK:
 		return rollbackStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_DATA_ROLLBACK:
+		if o.Spec.GetCheckpoint().GetRestore() != nil {
+			return restoreInPlace(ctx, o)
+		}
 		return rollBackData(ctx, o)
 	case jobpb.Operation_OPERATION_SCALE:
 		return scaleStage{o}.run(ctx)

@@ -5,32 +5,79 @@ import (
 	"fmt"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/internal/amount"
 	"waypoint/runner/data"
 )
 
-// rollBackData returns the releases and the data of a workspace to the kept checkpoint that the job names. That is an
-// atomic update, so a failure changes nothing, and the update's own checkpoint undoes it.
+// This file has the jobs that go back within an atomic update. So a failure changes nothing, and the update's own
+// checkpoint undoes them.
+
+// rollBackData returns the releases and the data of a workspace to the kept checkpoint that the job names.
 func rollBackData(ctx context.Context, o *operation) error {
 	c, err := data.FindRollback(ctx, o.data())
 	if err != nil {
 		return err
 	}
-	var undo *checkpointpb.Checkpoint
-	err = data.RollBack(ctx, o.data(), c, func(ctx context.Context, install func(context.Context) error) error {
-		return atomically(ctx, o, func(ctx context.Context) error {
-			undo = o.attempt.update.checkpoint
-			if err := install(ctx); err != nil {
-				return err
-			}
-			o.attempt.update.postpone(func(ctx context.Context) error { return data.StartReplaced(ctx, o.data(), c) })
-			return returnReleases(ctx, o, c)
-		})
-	})
-	if err != nil {
+	back := &wayBack{operation: o, to: c, returnsApps: true}
+	if err := data.RollBack(ctx, o.data(), c, back.frame); err != nil {
 		return err
 	}
-	return o.Stage("keep checkpoint", "", func() (string, error) {
+	return o.Stage("keep backup", "", func() (string, error) {
 		return fmt.Sprintf(`to undo this, run "waypoint rollback -data -project=%s -workspace=%s -checkpoint=%s"`,
-			undo.GetProject(), undo.GetWorkspace(), undo.GetId()), nil
+			back.undo.GetProject(), back.undo.GetWorkspace(), back.undo.GetId()), nil
+	})
+}
+
+// restoreInPlace is the job of "waypoint restore" for a workspace, a volume or a database.
+func restoreInPlace(ctx context.Context, o *operation) error {
+	work := o.Spec.GetCheckpoint().GetRestore()
+	r := &data.BackupRestore{Job: o.data()}
+	if err := r.Load(ctx); err != nil {
+		return err
+	}
+	if work.GetFromBucket() && work.GetVolume() == "" { // The parts that fetch volumes get their image themselves.
+		if err := restoreImages(ctx, o, r); err != nil {
+			return err
+		}
+	}
+	if work.GetRecreates() {
+		return r.Recreate(ctx)
+	}
+	isWhole := work.GetVolume() == "" && work.GetDatabase() == ""
+	back := &wayBack{operation: o, to: r.Work.GetCheckpoint(), images: r.Images, returnsApps: isWhole}
+	return r.RunInPlace(ctx, back.frame)
+}
+
+// restoreImages is the stage that gets the images of a saved checkpoint out of the bucket.
+func restoreImages(ctx context.Context, o *operation, r *data.BackupRestore) error {
+	return o.Stage("images", "", func() (_ string, err error) {
+		r.Images, err = data.RestoreImages(ctx, o.data(), r.Work.GetCheckpoint())
+		return amount.Count(len(r.Images), "image"), err
+	})
+}
+
+// wayBack is an atomic update that installs the data of a checkpoint.
+type wayBack struct {
+	*operation
+	to          *checkpointpb.Checkpoint
+	images      map[string]string // the names that the checkpoint's images have now
+	returnsApps bool              // the checkpoint's releases come back too
+
+	undo *checkpointpb.Checkpoint // is set once the update has taken it
+}
+
+// frame is a data.Frame.
+func (w *wayBack) frame(ctx context.Context, install func(context.Context) error) error {
+	return atomically(ctx, w.operation, func(ctx context.Context) error {
+		u := w.attempt.update
+		w.undo = u.checkpoint
+		if err := install(ctx); err != nil {
+			return err
+		}
+		u.postpone(func(ctx context.Context) error { return data.StartReplaced(ctx, w.data(), w.to) })
+		if !w.returnsApps {
+			return nil
+		}
+		return u.tolerateApps(ctx, returnReleases(ctx, w.operation, w.to, w.images))
 	})
 }

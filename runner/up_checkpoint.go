@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/client"
+	"waypoint/runner/data"
 	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 )
@@ -24,6 +26,8 @@ const upCheckpointLimit = 45 * time.Second
 type upCheckpoint struct {
 	once  sync.Once
 	taken *checkpointpb.Checkpoint // nil if the job has none
+	// lastGoodID names that checkpoint or, if jobs before this one have failed, the one from before the first of them.
+	lastGoodID string
 }
 
 // withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
@@ -39,7 +43,7 @@ func withWayBack(p *pipeline, deploy func() error) error {
 	}
 	p.attempt.mu.Lock()
 	defer p.attempt.mu.Unlock()
-	if text := describeAftermath(p.Log.Stages(), p.checkpoint.taken); text != "" {
+	if text := describeAftermath(p.Log.Stages(), p.checkpoint); text != "" {
 		return fmt.Errorf("%w; %s", err, text)
 	}
 	return err
@@ -53,21 +57,34 @@ func beforeChange(ctx context.Context, p *pipeline) {
 	p.checkpoint.once.Do(func() {
 		ctx, cancel := context.WithTimeout(ctx, upCheckpointLimit)
 		defer cancel()
-		_ = p.Stage("take checkpoint", "", func() (string, error) { // It returns nil.
+		_ = p.Stage(data.CheckpointStage, "", func() (string, error) { // It returns nil.
 			request := &checkpointpb.TakeRequest{Fence: p.Fence}
 			answer, err := checkpointpb.NewCheckpointServiceClient(p.Conn).Take(ctx, request, client.Waits(upCheckpointLimit))
 			if err != nil {
-				p.Printf("Warning: \"waypoint rollback -data\" cannot undo this job, which has no checkpoint: %v\n", err)
+				p.Printf("Warning: there is no backup from right before this job: %v\n", err)
 				return "going on without one", nil
 			}
 			p.checkpoint.taken = answer.GetCheckpoint()
+			p.checkpoint.lastGoodID = findLastGood(ctx, p, answer.GetCheckpoint())
 			return "checkpoint " + answer.GetCheckpoint().GetId(), nil
 		})
 	})
 }
 
-// describeAftermath says what the stages of a failed job have changed, or returns "". The checkpoint may be nil.
-func describeAftermath(stages []job.StageState, c *checkpointpb.Checkpoint) string {
+// findLastGood returns the ID of the newest checkpoint whose data no failed job has changed. If that is not known, it
+// returns a placeholder.
+func findLastGood(ctx context.Context, p *pipeline, taken *checkpointpb.Checkpoint) string {
+	if !taken.GetKept().GetAfterFailure() {
+		return taken.GetId()
+	}
+	request := &checkpointpb.ListRollbacksRequest{Project: taken.GetProject(), Workspace: taken.GetWorkspace()}
+	answer, _ := checkpointpb.NewCheckpointServiceClient(p.Conn).ListRollbacks(ctx, request) // Only the advice depends on it.
+	return cmp.Or(answer.Find("").GetCheckpoint().GetId(), "-before=VERSION")
+}
+
+// describeAftermath says what the stages of a failed job have changed, or returns "".
+func describeAftermath(stages []job.StageState, u *upCheckpoint) string {
+	c := u.taken
 	var released, tried []string
 	for _, s := range stages {
 		switch {
@@ -92,10 +109,10 @@ func describeAftermath(stages []job.StageState, c *checkpointpb.Checkpoint) stri
 	if c.GetKept().GetAfterFailure() {
 		moment = "the first of the failed jobs"
 	}
-	command := "waypoint rollback -data"
+	command := "waypoint restore"
 	if c.GetWorkspace() != projectfile.DefaultWorkspace {
 		command += " -workspace=" + c.GetWorkspace()
 	}
-	parts = append(parts, fmt.Sprintf("to go back to before %s, run %q", moment, command))
+	parts = append(parts, fmt.Sprintf("to go back to before %s, run %q", moment, command+" "+u.lastGoodID))
 	return strings.Join(parts, "; ")
 }

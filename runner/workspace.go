@@ -23,7 +23,8 @@ func (s workspaceStage) api() workspacepb.WorkspaceServiceClient {
 	return workspacepb.NewWorkspaceServiceClient(s.Conn)
 }
 
-// fork copies the settings and the data of another workspace. For a rehearsal, it also starts that workspace's apps.
+// fork copies the settings and the data of another workspace. For a rehearsal or a kept checkpoint, it also starts
+// that workspace's apps.
 func (s workspaceStage) fork(ctx context.Context) error {
 	if s.Spec.GetRehearsal() && !s.Registration.GetFork().GetIsRehearsal() {
 		return errs.New(errs.Unimplemented, "%s", jobpb.RehearsalNeedsUpgrade)
@@ -49,7 +50,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 		return err
 	}
 	_, err = s.api().FinishFork(ctx, &workspacepb.FinishForkRequest{})
-	if err != nil || !s.Spec.GetRehearsal() {
+	if err != nil || (!s.Spec.GetRehearsal() && s.Spec.GetFork().GetCheckpointId() == "") {
 		return err
 	}
 	return deployRecipes(ctx, s.operation, checkpoint, nil)

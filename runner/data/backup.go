@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,9 @@ import (
 // BackUp takes a checkpoint of the job's workspace, and saves it in the cluster's bucket. It goes on after the failure of
 // a volume or a database, and then saves the others as a partial checkpoint.
 func BackUp(ctx context.Context, j Job) error {
+	if j.Spec.GetBackup().GetOnMachines() {
+		return backUpOnMachines(ctx, j)
+	}
 	// With a bucket that is full, restic and pgBackRest would fail only after minutes, and would not say why.
 	if err := imageBucket(j).Try(ctx); err != nil {
 		return fmt.Errorf("try the cluster's bucket: %w", err)
@@ -36,7 +40,9 @@ func BackUp(ctx context.Context, j Job) error {
 	for _, db := range c.GetDatabases() {
 		archive := func() (string, error) { return archives.Archive(ctx, db) }
 		if err := j.Stage("database "+db.GetName(), "", archive); err != nil {
-			failures = append(failures, err)
+			if !db.GetRecord().IsFormer() { // No app uses it, and the cluster leaves it out.
+				failures = append(failures, err)
+			}
 			request.FailedDatabases = append(request.FailedDatabases, db.GetName())
 		}
 		request.DatabaseBytes[db.GetName()] = db.GetBytes()
@@ -98,11 +104,12 @@ func (j Job) finishBackup(ctx context.Context, c *checkpointpb.Checkpoint, reque
 		j.Printf("left out: %s\n", text)
 	}
 	kind := "checkpoint"
-	if len(request.GetFailedDatabases())+len(request.GetFailedVolumes()) > 0 {
+	isNeeded := func(name string) bool { return !c.Database(name).GetRecord().IsFormer() }
+	if slices.ContainsFunc(request.GetFailedDatabases(), isNeeded) || len(request.GetFailedVolumes()) > 0 {
 		kind = "only a part of checkpoint"
 	}
 	return fmt.Sprintf("%s %s of %s, with %s",
-		kind, c.GetId(), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
+		kind, cmp.Or(c.GetOriginal().GetId(), c.GetId()), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
 }
 
 // LeaveOut tells the cluster which volumes say "backup = false", unless it knows that.

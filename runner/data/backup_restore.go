@@ -52,6 +52,11 @@ func (r *BackupRestore) Run(ctx context.Context, frame Frame) error {
 	isFetched := false
 	driver := Driver{Items: r.items(), RunStage: r.Job.Stage, KeepsGoing: true, Warn: r.Job.warn}
 	err := driver.Run(ctx, func(ctx context.Context, install func(context.Context) error) error {
+		if r.Phase() == projectpb.Restore_PHASE_FETCHING && r.Job.Spec.GetCheckpoint().GetKeepsPresent() {
+			if err := r.keepPresent(ctx); err != nil {
+				return err
+			}
+		}
 		isFetched = true
 		if err := r.Advance(ctx, projectpb.Restore_PHASE_INCOMPLETE); err != nil {
 			return err
@@ -77,23 +82,33 @@ func (r *BackupRestore) items() (items []Item) {
 		if slices.Contains(restore.GetLackingDatabases(), name) {
 			continue
 		}
-		swap := databases.BackupRestore{Job: Databases(r.Job), Work: r.Work, Saved: saved, Images: r.Images}
-		if saved.GetRecord().GetConfined() {
-			swap.Job.Forbidden = allowance.Forbidden(r.Job.Registration.GetAllowances())
-		}
-		item := Item{Swap: swap, Title: "database " + name, FetchStage: Stage{"fetch database", name}}
+		item := Item{Swap: r.databaseSwap(saved), Title: "database " + name, FetchStage: Stage{"fetch database", name}}
 		if saved.GetRepository() != nil {
 			item.InstallStage = Stage{"restore database", name}
 		}
 		items = append(items, item)
 	}
-	for _, saved := range c.GetVolumes() {
+	return append(items, r.volumeItems()...)
+}
+
+func (r *BackupRestore) databaseSwap(saved *checkpointpb.Database) databases.BackupRestore {
+	swap := databases.BackupRestore{Job: Databases(r.Job), Work: r.Work, Saved: saved, Images: r.Images}
+	if saved.GetRecord().GetConfined() {
+		swap.Job.Forbidden = allowance.Forbidden(r.Job.Registration.GetAllowances())
+	}
+	return swap
+}
+
+// volumeItems returns the swaps of the volumes that come from a bucket.
+func (r *BackupRestore) volumeItems() (items []Item) {
+	restore := r.Work.GetRestore()
+	for _, saved := range r.Work.GetCheckpoint().GetVolumes() {
 		name := saved.GetName()
 		isRestored := slices.Contains(restore.GetVolumes(), name)
 		if saved.GetBackupId() == "" || isRestored && !r.Work.Volume(name).GetHasCopies() {
 			continue
 		}
-		swap := &volumeParts{job: r.Job, name: name, target: r.runnerFor(name), isRestored: isRestored}
+		swap := &volumeParts{job: r.Job, name: name, target: r.runnerFor(name), isRestored: isRestored, isInPlace: r.Work.GetInPlace()}
 		item := Item{Swap: swap, Title: "volume " + name, Concurrent: true}
 		if !isRestored {
 			item.FetchStage = Stage{Name: swap.fetchStage()}
@@ -122,7 +137,8 @@ type volumeParts struct {
 	target *jobpb.Target
 
 	isRestored bool // an earlier job has installed the files, but may not have discarded its spare
-	hasInstall bool // the part that installs the files has been submitted
+	isInPlace  bool // no later job goes on from the spare
+	hasInstall bool // the part that installs the files is in charge of the spare
 }
 
 func (v *volumeParts) fetchStage() string   { return "fetch volume " + v.name }
@@ -139,8 +155,12 @@ func (v *volumeParts) Install(ctx context.Context) (string, error) {
 	if v.isRestored {
 		return "", nil
 	}
-	v.hasInstall = true
-	return v.submit(ctx, jobpb.CheckpointWork_STEP_INSTALL, v.job.Progress(v.installStage()))
+	if v.isInPlace { // A revert must not begin while the part still replaces files.
+		ctx = context.WithoutCancel(ctx)
+	}
+	message, err := v.submit(ctx, jobpb.CheckpointWork_STEP_INSTALL, v.job.Progress(v.installStage()))
+	v.hasInstall = err == nil || !v.isInPlace
+	return message, err
 }
 
 // Discard leaves the spare to the part that installs it, which may still read it after this job has stopped waiting.

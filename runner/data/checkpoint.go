@@ -17,6 +17,9 @@ import (
 )
 
 const (
+	// CheckpointStage is the name of the stage in which a job takes a checkpoint.
+	CheckpointStage = "take checkpoint"
+
 	// failoverLimit is how long a checkpoint waits for a volume to get a writer, or for a database to get a primary.
 	failoverLimit = time.Minute
 	failoverPoll  = 3 * time.Second
@@ -26,7 +29,7 @@ const (
 
 // TakeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up, forks or updates.
 func TakeCheckpoint(ctx context.Context, j *job.Job) (c *checkpointpb.Checkpoint, err error) {
-	err = j.Stage("take checkpoint", "", func() (string, error) {
+	err = j.Stage(CheckpointStage, "", func() (string, error) {
 		c, err = askForCheckpoint(ctx, j)
 		if err != nil {
 			return "", err
@@ -47,8 +50,9 @@ func askForCheckpoint(ctx context.Context, j *job.Job) (*checkpointpb.Checkpoint
 	defer cancel()
 	deadline := time.Now().Add(failoverLimit)
 	for {
-		isLast := time.Now().After(deadline)
-		request := &checkpointpb.TakeRequest{Fence: j.Fence, SkipBroken: isLast && j.Spec.BacksUpWorkspace()}
+		isForced := j.Spec.GetCheckpoint().GetRestore().GetForce() // Its visitors wait.
+		isLast := isForced || time.Now().After(deadline)
+		request := &checkpointpb.TakeRequest{Fence: j.Fence, SkipBroken: isLast && (isForced || j.Spec.BacksUpWorkspace())}
 		answer, err := checkpointpb.NewCheckpointServiceClient(j.Conn).Take(ctx, request, client.Waits(checkpointLimit))
 		if !errs.Is(err, errs.Conflict) || isLast || task.Sleep(ctx, failoverPoll) != nil {
 			return answer.GetCheckpoint(), err

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,12 +28,12 @@ func Fork(ctx context.Context, j Job) (*checkpointpb.Checkpoint, error) {
 			c.Close(ctx)
 		}
 	}()
-	needsCheckpoint, err := j.forkDatabases(ctx, pending)
+	kept, needsCheckpoint, err := j.forkDatabases(ctx, pending)
 	if err != nil {
 		return nil, err
 	}
 	if !needsCheckpoint {
-		return nil, j.forkVolumes(ctx, nil)
+		return kept, j.forkVolumes(ctx, nil) // The fork's time selects the snapshots of a kept checkpoint.
 	}
 	checkpoint, err := TakeCheckpoint(ctx, j.Job)
 	if err != nil {
@@ -60,25 +61,27 @@ func (j Job) warnOfEarlierCopy(what string) {
 }
 
 // forkDatabases copies the databases, and adds to pending. It asks for the sources again after each copy, because a
-// primary may have changed in the meantime.
-func (j Job) forkDatabases(ctx context.Context, pending pendingCopies) (needsCheckpoint bool, _ error) {
+// primary may have changed in the meantime. It returns the kept checkpoint that the job names, if any.
+func (j Job) forkDatabases(
+	ctx context.Context, pending pendingCopies,
+) (kept *checkpointpb.Checkpoint, needsCheckpoint bool, _ error) {
 	copied := map[string]bool{}
-	isLeft := func(source *workspacepb.Source) bool { return !copied[source.GetStatus().GetDatabase().Name()] }
+	isLeft := func(source *workspacepb.Source) bool { return !copied[databases.NameOfCopy(source)] }
 	for {
 		answer, err := workspacepb.NewWorkspaceServiceClient(j.Conn).GetSources(ctx, &workspacepb.GetSourcesRequest{})
 		if err != nil {
-			return false, fmt.Errorf("list the databases of workspace %s: %w", j.Spec.GetFork().GetFrom(), err)
+			return nil, false, fmt.Errorf("list the databases of workspace %s: %w", j.Spec.GetFork().GetFrom(), err)
 		}
 		needsCheckpoint = needsCheckpoint || answer.GetNeedsCheckpoint()
 		next := slices.IndexFunc(answer.GetSources(), isLeft)
 		if next < 0 {
-			return needsCheckpoint, nil
+			return answer.GetCheckpoint(), needsCheckpoint, nil
 		}
 		source := answer.GetSources()[next]
-		name := source.GetStatus().GetDatabase().Name()
+		name := databases.NameOfCopy(source)
 		err = j.Stage("copy database", name, func() (string, error) {
 			if !needsCheckpoint {
-				return Databases(j).Fork(ctx, source, j.Spec.GetFork().GetAt())
+				return Databases(j).Fork(ctx, source, cmp.Or(answer.GetCheckpoint().GetTakenAt(), j.Spec.GetFork().GetAt()))
 			}
 			c, message, err := Databases(j).ForkForCheckpoint(ctx, source)
 			if c != nil {
@@ -87,7 +90,7 @@ func (j Job) forkDatabases(ctx context.Context, pending pendingCopies) (needsChe
 			return message, err
 		})
 		if err != nil {
-			return false, err
+			return nil, false, err
 		}
 		copied[name] = true
 	}

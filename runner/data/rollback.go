@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/runner/databases"
 	"waypoint/runner/volumes"
@@ -60,31 +62,42 @@ func Revert(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID str
 
 func planRollback(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID string) (Driver, error) {
 	driver := Driver{RunStage: j.Stage, Unlimited: true}
-	plan, err := volumes.PlanRollback(ctx, j.copies(), c)
-	for _, swap := range plan {
-		name := swap.Volume.GetName()
-		item := Item{Swap: swap, Title: "volume " + name, InstallStage: Stage{"return volume", name}, Concurrent: true}
-		driver.Items = append(driver.Items, item)
+	snapshots, err := volumes.PlanRollback(ctx, j.copies(), c)
+	if err != nil {
+		return driver, err
 	}
+	newer, err := volumes.PlanNewer(ctx, j.copies(), c)
+	driver.Items = snapshotItems(slices.Concat(snapshots, newer))
 	for _, saved := range c.GetDatabases() {
-		if saved.GetLsn() == "" {
-			continue
+		if saved.GetLsn() != "" {
+			swap := databases.Rollback{Job: Databases(j), Checkpoint: c, Saved: saved, UpdateID: updateID}
+			driver.Items = append(driver.Items, rollbackItem(swap))
 		}
-		name := saved.GetName()
-		swap := databases.Rollback{Job: Databases(j), Checkpoint: c, Saved: saved, UpdateID: updateID}
-		item := Item{Swap: swap, Title: "database " + name, InstallStage: Stage{"return database", name}}
-		if swap.FetchesAhead() {
-			item.FetchStage = Stage{"restore", name}
-		}
-		driver.Items = append(driver.Items, item)
 	}
 	return driver, err
+}
+
+func snapshotItems(swaps []volumes.Rollback) (items []Item) {
+	for _, swap := range swaps {
+		name := swap.Volume.GetName()
+		items = append(items, Item{Swap: swap, Title: "volume " + name, InstallStage: Stage{"return volume", name}, Concurrent: true})
+	}
+	return items
+}
+
+func rollbackItem(swap databases.Rollback) Item {
+	name := swap.Saved.GetName()
+	item := Item{Swap: swap, Title: "database " + name, InstallStage: Stage{"return database", name}}
+	if swap.FetchesAhead() {
+		item.FetchStage = Stage{"restore", name}
+	}
+	return item
 }
 
 // StartReplaced starts the databases that RollBack has replaced and kept. Visitors need not wait for that.
 func StartReplaced(ctx context.Context, j Job, c *checkpointpb.Checkpoint) (err error) {
 	for _, saved := range c.GetDatabases() {
-		if saved.GetLsn() != "" {
+		if !engines.TraitsOf(saved.GetRecord()).Snapshots {
 			err = errors.Join(err, databases.StartReplaced(ctx, Databases(j), saved.GetName()))
 		}
 	}

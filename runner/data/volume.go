@@ -42,6 +42,12 @@ func ServeFiles(ctx context.Context, j Job, user filetree.Conn, output io.Writer
 	return err
 }
 
+// RestoreFiles copies a file or a directory from a backup into a volume, as the job's spec says.
+func RestoreFiles(ctx context.Context, j Job) error {
+	name := "restore " + j.Spec.GetVolume()
+	return j.Stage(name, "", func() (string, error) { return volumes.RestoreFiles(ctx, j.volume(name)) })
+}
+
 // swapVolume runs a swap that stops the volume's apps itself, within the caller's stage. It returns the last message.
 func swapVolume(ctx context.Context, v *volumes.Job, swap Swap) (message string, err error) {
 	driver := Driver{

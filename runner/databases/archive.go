@@ -40,7 +40,7 @@ func (a Archives) AwaitBaseBackups(ctx context.Context) error {
 	}
 	var failures []error
 	for _, status := range list {
-		if status.GetDatabase().GetSpec().GetLeftOut() {
+		if db := status.GetDatabase(); db.GetSpec().GetLeftOut() || db.GetKeptFor() != "" || db.GetSpec().GetDisposable() {
 			continue
 		}
 		if err := a.awaitBaseBackup(ctx, status); err != nil {

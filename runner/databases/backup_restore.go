@@ -78,6 +78,16 @@ func (r BackupRestore) prepareToReplace(ctx context.Context, present *target) er
 
 // create makes the database, and returns when its first member has all data.
 func (r BackupRestore) create(ctx context.Context, name string) (*target, error) {
+	from := r.asOrigin()
+	t, err := r.Job.createFrom(ctx, name, from)
+	if err != nil {
+		return nil, fmt.Errorf("create it from %s: %w", cmp.Or(from.spec.GetOrigin().GetName(), "nothing"), err)
+	}
+	return t, nil
+}
+
+// asOrigin describes the database as the checkpoint has it.
+func (r BackupRestore) asOrigin() origin {
 	spec := copySettings(r.Saved.GetRecord().GetSpec())
 	spec.Origin = r.origin()
 	spec.Replaced = r.Saved.GetRecord().IsFormer()
@@ -87,18 +97,14 @@ func (r BackupRestore) create(ctx context.Context, name string) (*target, error)
 	case spec.GetStore().GetGateway() || r.Work.GetTrial():
 		spec.Store = &backuppb.Store{} // The servers choose the repository.
 	}
-	t, err := r.Job.createFrom(ctx, name, origin{
+	return origin{
 		spec:    spec,
 		secrets: r.Work.GetDatabaseSecrets()[r.Saved.GetName()],
 		image: func(ctx context.Context, t *target) (err error) {
 			spec.Image, err = t.containers().Share(ctx, cmp.Or(r.Images[spec.GetImage()], spec.GetImage()), t.Programs.Entrypoint)
 			return err
 		},
-	})
-	if err != nil {
-		return nil, fmt.Errorf("create it from %s: %w", cmp.Or(spec.GetOrigin().GetName(), "nothing"), err)
 	}
-	return t, nil
 }
 
 // origin says from where, and up to which change, the database is restored. It is nil without backups.

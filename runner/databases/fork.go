@@ -38,12 +38,17 @@ func (j *Job) Fork(ctx context.Context, from *workspacepb.Source, at *timestampp
 	return t.finishCopy(ctx)
 }
 
+// NameOfCopy returns what a fork calls its copy of a database.
+func NameOfCopy(from *workspacepb.Source) string {
+	return cmp.Or(from.GetName(), from.GetStatus().GetDatabase().Name())
+}
+
 // provideCopy makes a copy whose data comes from fill, unless an earlier job has completed one.
 func (j *Job) provideCopy(
 	ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp,
 	fill func(ctx context.Context, t, source *target) error,
 ) (*target, error) {
-	name := from.GetStatus().GetDatabase().Name()
+	name := NameOfCopy(from)
 	t, err := j.openComplete(ctx, name)
 	if err != nil {
 		return nil, err

@@ -63,6 +63,9 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 
 // keptIn ends a sentence about the data of a database that has been replaced.
 func keptIn(former *databasepb.Database) string {
+	if former.GetKeptFor() != "" {
+		return fmt.Sprintf("is in the database %s, which ends with backup %s", former.Name(), former.GetKeptFor())
+	}
 	return fmt.Sprintf(`is in the database %s, until "waypoint database destroy %[1]s"`, former.Name())
 }
 

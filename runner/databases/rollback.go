@@ -25,8 +25,10 @@ import (
 type Rollback struct {
 	Job        *Job
 	Checkpoint *checkpointpb.Checkpoint
-	Saved      *checkpointpb.Database
-	UpdateID   string // the ID of the job that begins the update
+	Saved      *checkpointpb.Database // without an LSN, the database goes to the checkpoint's time
+	UpdateID   string                 // the ID of the job that begins the update
+	// Bucket is set for a saved checkpoint. It is used if the database that has made the backups no longer exists.
+	Bucket *BackupRestore
 }
 
 func (r Rollback) undoesUpdate() bool { return r.Checkpoint.GetJobId() == r.UpdateID }
@@ -117,7 +119,7 @@ func StartReplaced(ctx context.Context, j *Job, name string) error {
 
 // isUnchanged reports whether the primary can prove that it has the data of the checkpoint.
 func (r Rollback) isUnchanged(ctx context.Context, present *target) bool {
-	if present.db.GetId() != r.Saved.GetRecord().GetId() || present.db.GetRename().GetPending() {
+	if r.Saved.GetLsn() == "" || present.db.GetId() != r.Saved.GetRecord().GetId() || present.db.GetRename().GetPending() {
 		return false
 	}
 	timeline := strconv.FormatUint(r.Saved.GetTimeline(), 10)
@@ -156,20 +158,49 @@ func (r Rollback) provideSpare(ctx context.Context) (*target, error) {
 			return r.Job.open(ctx, db.Name())
 		}
 	}
-	source, err := r.openSource(ctx, list)
+	from, err := r.origin(ctx, list)
+	if errs.Is(err, errs.NotFound) && r.Bucket != nil {
+		from, err = r.originInBucket(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	from := source.asOrigin()
 	from.isSuccessor = true
-	from.archive = source.db.ArchiveOf(r.Saved.GetRecord())
 	from.spec.Replaced = true // No app uses it until the replacement, so updates leave it out.
+	from.spec.Origin.RestoreId = r.restoreID()
+	t, err := r.Job.createFrom(ctx, spareName(r.Saved.GetName(), ids.New()), from)
+	if err != nil {
+		return nil, fmt.Errorf("restore it: %w", err)
+	}
+	return t, nil
+}
+
+// originInBucket describes a database that comes from the checkpoint's repository, and runs beside the present one.
+func (r Rollback) originInBucket(ctx context.Context) (_ origin, err error) {
+	from := r.Bucket.asOrigin()
+	from.source, err = r.Job.open(ctx, r.Saved.GetName())
+	if err != nil {
+		return origin{}, err
+	}
+	return from, r.Bucket.prepareToReplace(ctx, from.source)
+}
+
+// origin describes a database that comes from the backups of one in a list.
+func (r Rollback) origin(ctx context.Context, list []*databasepb.Status) (origin, error) {
+	source, err := r.openSource(ctx, list)
+	if err != nil {
+		return origin{}, err
+	}
+	from := source.asOrigin()
+	from.archive = source.db.ArchiveOf(r.Saved.GetRecord())
+	if r.Saved.GetLsn() == "" {
+		from.archive = source.archiveAt(r.Checkpoint.GetTakenAt())
+	}
 	from.spec.Origin = &databasepb.Origin{
-		Name:      r.Saved.GetName(),
-		At:        r.Checkpoint.GetTakenAt(),
-		Lsn:       r.Saved.GetLsn(),
-		Timeline:  r.Saved.GetTimeline(),
-		RestoreId: r.restoreID(),
+		Name:     r.Saved.GetName(),
+		At:       r.Checkpoint.GetTakenAt(),
+		Lsn:      r.Saved.GetLsn(),
+		Timeline: r.Saved.GetTimeline(),
 	}
 	if r.undoesUpdate() {
 		from.isArchived = true // Secure has completed the archive.
@@ -178,11 +209,7 @@ func (r Rollback) provideSpare(ctx context.Context) (*target, error) {
 	// If no member runs, it is not known which has all backups. A repetition must not always try the same one.
 	members := source.status.GetMembers()
 	rand.Shuffle(len(members), func(a, b int) { members[a], members[b] = members[b], members[a] })
-	t, err := r.Job.createFrom(ctx, spareName(r.Saved.GetName(), ids.New()), from)
-	if err != nil {
-		return nil, fmt.Errorf("restore it: %w", err)
-	}
-	return t, nil
+	return from, nil
 }
 
 // openSource returns the database of a list that has the backups of the checkpoint.

@@ -17,8 +17,12 @@ import (
 	"waypoint/runner/volumes/restic"
 )
 
-// keepersPerBackup is how many other machines get a backup, each into a repository of its own.
-const keepersPerBackup = 2
+const (
+	// keepersPerBackup is how many other machines get a backup, each into a repository of its own.
+	keepersPerBackup = 2
+	// reportedTimes is of how many backups the cluster learns the time, so that a restore can choose the nearest one.
+	reportedTimes = 100
+)
 
 // backup implements Job.Backup. It succeeds if at least one place has got the backup.
 func (j *openJob) backup(ctx context.Context) (string, error) {
@@ -122,6 +126,9 @@ func (j *openJob) backupTo(
 			Bytes:    summary.Bytes,
 			Count:    uint32(len(snapshots)),
 			OldestAt: timestamppb.New(snapshots[0].Time),
+		}
+		for _, s := range snapshots[max(0, len(snapshots)-reportedTimes):] {
+			report.Contents.Times = append(report.Contents.Times, timestamppb.New(s.Time))
 		}
 	}
 	return nil

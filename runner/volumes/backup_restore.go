@@ -129,9 +129,16 @@ func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) 
 	}
 	message := "restored on " + spare.Host
 	present := r.Work.Volume(name)
+	if present.GetHasCopies() && r.Work.GetInPlace() {
+		return message, r.replaceFiles(ctx, spare, present, "") // The update's checkpoint has the present files.
+	}
+	if present != nil && r.Work.GetInPlace() {
+		return "", errs.New(errs.Conflict, "volume %s has become a plain volume: repeat the command", name)
+	}
 	if present.GetHasCopies() {
 		message += fmt.Sprintf(`; "waypoint volume restore -before=restore %s" returns to its earlier files`, name)
-		return message, r.replaceFiles(ctx, spare, present)
+		// The snapshot has the ID of the restore, so that a repeated job takes no other one of half-replaced files.
+		return message, r.replaceFiles(ctx, spare, present, r.Work.GetRestore().GetId())
 	}
 	if present != nil {
 		message += "; its earlier files are in the Docker volume " + present.GetSource()
@@ -182,8 +189,10 @@ func (r BackupRestore) fill(ctx context.Context, spare *dockervolume.Volume) (bo
 	return true, r.record(ctx, &deploymentpb.Volume{Name: name, HasCopies: true})
 }
 
-// replaceFiles copies the spare volume into the workspace's volume with copies.
-func (r BackupRestore) replaceFiles(ctx context.Context, spare *dockervolume.Volume, present *deploymentpb.Volume) error {
+// replaceFiles copies the spare volume into the workspace's volume with copies. The ID is as for replacement.install.
+func (r BackupRestore) replaceFiles(
+	ctx context.Context, spare *dockervolume.Volume, present *deploymentpb.Volume, snapshotID string,
+) error {
 	j, err := r.Job.openRecord(ctx, present)
 	if err != nil {
 		return err
@@ -194,8 +203,7 @@ func (r BackupRestore) replaceFiles(ctx context.Context, spare *dockervolume.Vol
 		return err
 	}
 	done := func() error { return r.record(ctx, &deploymentpb.Volume{Name: present.GetName(), HasCopies: true}) }
-	// The snapshot has the ID of the restore, so that a repeated job takes no other one of half-replaced files.
-	_, err = replacement.install(ctx, r.Work.GetRestore().GetId(), done)
+	_, err = replacement.install(ctx, snapshotID, done)
 	return err
 }
 

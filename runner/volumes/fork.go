@@ -50,8 +50,7 @@ func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 		return s, nil
 	}
 	for _, snapshot := range v.GetCopies().GetSnapshots() {
-		isKept := snapshot.GetRound() != nil && snapshot.GetKind() != copiespb.Snapshot_KIND_BACKUP
-		if isKept && !snapshot.GetCreatedAt().AsTime().After(at) {
+		if snapshot.HasServed() && !snapshot.GetCreatedAt().AsTime().After(at) {
 			s.Snapshot = snapshot
 		}
 	}
@@ -144,6 +143,8 @@ func describeSnapshot(s *copiespb.Snapshot) string {
 		if s.GetApp() == "" {
 			occasion = "an update of other apps"
 		}
+	case copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_REQUEST:
+		return "the backup of " + TimeText(s.GetCreatedAt().AsTime())
 	}
 	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
 }

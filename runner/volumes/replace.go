@@ -46,8 +46,8 @@ func (r *replacement) check(ctx context.Context) error {
 }
 
 // install replaces the files, and returns the IDs of the deployments that it has started. It calls done before it
-// starts any. A volume with copies keeps its present files in a snapshot with the given ID, and a plain volume in the
-// Docker volume files.Before.
+// starts any. A volume with copies keeps its present files in a snapshot with the given ID, unless that is empty. A plain
+// volume keeps them in the Docker volume files.Before.
 func (r *replacement) install(ctx context.Context, snapshotID string, done func() error) (started []string, err error) {
 	j := r.job
 	r.files.Done = done
@@ -61,6 +61,9 @@ func (r *replacement) install(ctx context.Context, snapshotID string, done func(
 		r.files.Copies = &dockervolume.Copies{
 			Volume: describe(v),
 			Keep: func() (string, error) {
+				if snapshotID == "" {
+					return j.snapshotDir(ctx)
+				}
 				before := &copiespb.Snapshot{Id: snapshotID, Kind: copiespb.Snapshot_KIND_RESTORE}
 				if _, err := j.Copies.takeSnapshot(ctx, v.GetId(), before, transferLimit); err != nil {
 					return "", err

@@ -79,9 +79,8 @@ type Rollback struct {
 	SnapshotID string
 }
 
-// PlanRollback finds the snapshots to which the workspace's volumes go back for a checkpoint. A newer volume goes back to
-// its first files, so that no later update finds what a failed one has left. The error has the kind NotFound if a
-// snapshot of the checkpoint is gone.
+// PlanRollback finds the snapshots to which the workspace's volumes go back for a checkpoint. The error has the kind
+// NotFound if one of them is gone.
 func PlanRollback(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) ([]Rollback, error) {
 	all, err := c.list(ctx)
 	if err != nil {
@@ -97,6 +96,16 @@ func PlanRollback(ctx context.Context, c *Copies, checkpoint *checkpointpb.Check
 			return nil, errSnapshotLost(volume.GetName())
 		}
 		plan = append(plan, Rollback{Copies: c, Volume: all[at], SnapshotID: volume.GetSnapshotId()})
+	}
+	return plan, nil
+}
+
+// PlanNewer is like PlanRollback, for the volumes that are newer than a checkpoint. They go back to their first files, so
+// that no later update finds what a failed one has left.
+func PlanNewer(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) (plan []Rollback, _ error) {
+	all, err := c.list(ctx)
+	if err != nil {
+		return nil, err
 	}
 	for _, v := range all {
 		switch {

@@ -60,7 +60,7 @@ func TestRowsAndVersionsReturnToBeforeAFailedMigration(t *testing.T) {
 	// The second failure prunes the worker's first version, which must then come from its recipe.
 	const damage = `psql $DATABASE_URL -c "UPDATE prices SET cents = cents + 1"; exit 3`
 	change("new", damage)
-	s.refuses(`has changed worker to v2; the new version of web may have changed data; to go back to before this job, run "waypoint rollback -data"`, "up")
+	s.refuses(`has changed worker to v2; the new version of web may have changed data; to go back to before this job, run "waypoint restore 0`, "up")
 	change("newer", damage)
 	s.refuses("before the first of the failed jobs", "up")
 	wantState("newer 252")

@@ -3,6 +3,7 @@ package restic
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path"
@@ -12,6 +13,9 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/filetree"
 )
+
+// ErrNoFile is wrapped in the error for a path that a backup does not have.
+var ErrNoFile = errors.New("the backup has no file")
 
 // List is like filetree.List, for a path in the directory root of a snapshot. Restic does not print the targets of links.
 func (r *Repository) List(ctx context.Context, s Snapshot, root, name string, depth int, visit func(filetree.Entry)) error {
@@ -38,7 +42,7 @@ func (r *Repository) List(ctx context.Context, s Snapshot, root, name string, de
 	recursive := fmt.Sprint("--recursive=", depth == filetree.AllLevels || depth > 1)
 	err := r.run(ctx, lines, nil, "ls", "--json", "--no-lock", recursive, s.ID, top)
 	if err == nil && !exists {
-		return errs.New(errs.NotFound, "the backup has no file %q: choose another time with -at", name)
+		return errs.New(errs.NotFound, "%w %q: choose another time with -at", ErrNoFile, name)
 	}
 	return err
 }
