@@ -8,10 +8,13 @@ import (
 	"strings"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/historypb"
 	"waypoint/api/workspacepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 )
 
 func backupListCommand() *cli.Command {
@@ -20,24 +23,83 @@ func backupListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the backups of a workspace",
-		Help: `Each backup has the data and the releases of one instant, and "waypoint backup restore" brings it back.
-Backups outlive their workspace. Only admins see those of a destroyed project.`,
+		Help: `A backup is an earlier state of a site, on the machines or in the bucket. The list begins with the newest one,
+and "waypoint restore" goes back to any of them. SIZE counts the data whose size is known.
+
+Backups in the bucket outlive their workspace. Only admins see those of a destroyed project.`,
 		Examples: `waypoint backup list -project=shop`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
-				reply, err := listBackups(ctx, cc, sel.Project, cmp.Or(sel.Workspace, "default"))
+				workspace := cmp.Or(sel.Workspace, "default")
+				backups, err := listHistory(ctx, cc, sel.Project, workspace)
+				isOldCluster := errs.Is(err, errs.Unimplemented)
+				if err != nil && !isOldCluster {
+					return err
+				}
+				saved, err := listBackups(ctx, cc, sel.Project, workspace)
 				if err != nil {
 					return err
 				}
-				table := output.NewTable("ID", "TAKEN", "APPS", "DATA")
-				for _, c := range slices.Backward(reply.GetCheckpoints()) {
-					table.Row(c.GetId(), takenAt(env, c), savedApps(c), savedData(c))
+				table := historyTable(env, backups)
+				if isOldCluster {
+					table = savedTable(env, saved.GetCheckpoints())
 				}
-				return conn.Show(env, reply, output.TableOrHint(table, `No backups. See "waypoint backup status".`))
+				listing := &historypb.Listing{Checkpoints: saved.GetCheckpoints(), Backups: backups}
+				return conn.Show(env, listing, output.TableOrHint(table, `No backups. Make one with "waypoint backup now".`))
 			})
 		},
 	}
+}
+
+func historyTable(env *cli.Env, backups []*historypb.Backup) *output.Table {
+	table := output.NewTable("ID", "TAKEN", "REASON", "VERSIONS", "SIZE", "PLACE")
+	for _, b := range backups {
+		size := "-"
+		if b.GetBytes() > 0 {
+			size = amount.Bytes(b.GetBytes())
+		}
+		var places []string
+		if b.GetOnMachines() {
+			places = append(places, "machines")
+		}
+		if b.GetInBucket() {
+			places = append(places, "bucket")
+		}
+		taken := prepare.LocalTime(b.GetTakenAt().AsTime(), env.Now())
+		table.Row(b.GetId(), taken, b.GetOccasion(), cmp.Or(versionsOf(b.GetApps()), "-"), size, strings.Join(places, ", "))
+		notes := b.GetNotes()
+		if b.GetObstacle() != "" {
+			notes = append(notes, "not for the whole site: "+b.GetObstacle())
+		}
+		table.Below(strings.Join(notes, "; "))
+	}
+	return table
+}
+
+// savedTable is historyTable for servers of release 0.4, which list only the backups in the bucket.
+func savedTable(env *cli.Env, saved []*checkpointpb.Checkpoint) *output.Table {
+	table := output.NewTable("ID", "TAKEN", "APPS", "DATA")
+	for _, c := range slices.Backward(saved) {
+		table.Row(c.GetId(), takenAt(env, c), versionsOf(c.GetApps()), savedData(c))
+	}
+	return table
+}
+
+// listHistory returns all backups of a workspace, newest first. The error has the kind Unimplemented until all servers
+// have release 0.5.
+func listHistory(ctx context.Context, cc cli.Conn, project, workspace string) ([]*historypb.Backup, error) {
+	reply, err := historypb.NewHistoryServiceClient(cc).List(ctx, &historypb.ListRequest{Project: project, Workspace: workspace})
+	if err != nil {
+		return nil, fmt.Errorf("list the backups: %w", err)
+	}
+	return reply.GetBackups(), nil
+}
+
+// hasHistory reports whether all servers know the jobs of release 0.5 about backups.
+func hasHistory(ctx context.Context, cc cli.Conn, sel *cli.Selection) bool {
+	_, err := listHistory(ctx, cc, sel.Project, sel.Workspace)
+	return !errs.Is(err, errs.Unimplemented)
 }
 
 func listBackups(ctx context.Context, cc cli.Conn, project, workspace string) (*workspacepb.ListBackupsResponse, error) {
@@ -56,10 +118,10 @@ func takenAt(env *cli.Env, c *checkpointpb.Checkpoint) string {
 	return c.GetTakenAt().AsTime().In(env.Now().Location()).Format(restoreTimeLayout)
 }
 
-// savedApps returns a text such as "web v3, worker v2".
-func savedApps(c *checkpointpb.Checkpoint) string {
+// versionsOf returns a text such as "web v3, worker v2".
+func versionsOf(apps []*checkpointpb.App) string {
 	var names []string
-	for _, app := range c.GetApps() {
+	for _, app := range apps {
 		names = append(names, fmt.Sprintf("%s v%d", app.GetName(), app.GetVersion()))
 	}
 	return strings.Join(names, ", ")

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
@@ -23,12 +25,14 @@ func backupNowCommand() *cli.Command {
 	f := cli.NewFlags()
 	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
 	return &cli.Command{
-		Synopsis: "Back up workspaces to the cluster's bucket now",
+		Synopsis: "Back up workspaces now",
 		Help: `The cluster does this by itself every hour and after each release. Without -project, the command backs up
 the project in this directory, or else all projects. Their apps keep running.
 
 The command waits until the bucket can restore the new backups without the cluster. It ends with the output and the exit
-code of "waypoint backup status".`,
+code of "waypoint backup status".
+
+Without a bucket, the backups stay on the machines. They have the volumes with copies and the PostgreSQL databases.`,
 		Examples: `waypoint backup now
 			waypoint backup now -project=shop -workspace=staging`,
 		Flags:   f,
@@ -36,7 +40,14 @@ code of "waypoint backup status".`,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			list := &listFlags{scope: opts.scope, conn: opts.conn}
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				if err := backUpWorkspaces(ctx, &volumeJobs{flags: opts, env: env, cc: cc}, ref); err != nil {
+				before, err := backupStatus(ctx, cc, ref)
+				if err != nil {
+					return err
+				}
+				if before.GetLocation() == "" {
+					return backUpOnMachines(ctx, opts, env, cc, before)
+				}
+				if err := backUpWorkspaces(ctx, opts, env, cc, before, nil); err != nil {
 					return err
 				}
 				ctx, stop := env.Interruptible(ctx, jobSignals()...)
@@ -51,30 +62,45 @@ code of "waypoint backup status".`,
 	}
 }
 
-// backUpWorkspaces runs a job for each selected workspace.
-func backUpWorkspaces(ctx context.Context, jobs *volumeJobs, ref *apppb.Ref) error {
-	status, err := backupStatus(ctx, jobs.cc, ref)
-	if err != nil {
-		return err
-	}
-	jobs.hosts.Own = jobs.env.Host
-	if jobs.hosts.Agents, err = prepare.AgentHosts(ctx, jobs.cc); err != nil {
-		return err
-	}
+// backUpWorkspaces runs a job for each workspace of a status. The work may be nil.
+func backUpWorkspaces(
+	ctx context.Context, opts *jobFlags, env *cli.Env, cc cli.Conn, status *checkpointpb.StatusResponse, work *jobpb.BackupWork,
+) error {
 	return eachCovered(status, func(w *checkpointpb.WorkspaceStatus, name string) error {
-		fmt.Fprintf(jobs.env.Stderr, "Backing up %s.\n", output.Escape(name))
-		if err := jobs.hosts.Check(w.GetHost()); err != nil {
+		fmt.Fprintf(env.Stderr, "Backing up %s.\n", output.Escape(name))
+		spec := prepare.WorkspaceBackup(w.GetProject(), w.GetWorkspace(), w.GetHost())
+		spec.Backup = work
+		_, err := runWhereDataIs(ctx, opts, env, cc, spec)
+		return err
+	})
+}
+
+// backUpOnMachines is "backup now" in a cluster without a bucket. Workspaces without data need no backup there.
+func backUpOnMachines(ctx context.Context, opts *jobFlags, env *cli.Env, cc cli.Conn, status *checkpointpb.StatusResponse) error {
+	var withData []*checkpointpb.WorkspaceStatus
+	for _, w := range status.GetWorkspaces() {
+		found, err := inspectWorkspace(ctx, cc, w.GetProject(), w.GetWorkspace())
+		if err != nil && !errs.Is(err, errs.NotFound) {
 			return err
 		}
-		return jobs.run(ctx, prepare.WorkspaceBackup(w.GetProject(), w.GetWorkspace(), w.GetHost()))
-	})
+		if w.GetCovered() && len(found.GetContents().GetVolumes())+len(found.GetContents().GetDatabases()) > 0 {
+			withData = append(withData, w)
+		}
+	}
+	if len(withData) == 0 || !hasHistory(ctx, cc, &cli.Selection{Project: withData[0].GetProject()}) {
+		return errs.New(errs.Conflict, "%s", status.GetProblem())
+	}
+	work := &jobpb.BackupWork{OnMachines: true, Reason: backuppb.Reason_REASON_REQUEST}
+	if err := backUpWorkspaces(ctx, opts, env, cc, &checkpointpb.StatusResponse{Workspaces: withData}, work); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(env.Stderr, "The backups are on the machines, and would be lost with them. "+
+		`For backups elsewhere, run "waypoint backup setup s3://BUCKET/PATH".`)
+	return err
 }
 
 // eachCovered calls fn for each workspace that has something to back up. One that fails does not keep back the others.
 func eachCovered(status *checkpointpb.StatusResponse, fn func(w *checkpointpb.WorkspaceStatus, name string) error) error {
-	if status.GetLocation() == "" {
-		return errs.New(errs.Conflict, "%s", status.GetProblem())
-	}
 	var failures []error
 	for _, w := range status.GetWorkspaces() {
 		if !w.GetCovered() {

@@ -10,11 +10,13 @@ import (
 	"github.com/posener/complete"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
-	"waypoint/api/deploymentpb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -36,19 +38,19 @@ func backupRestoreCommand() *cli.Command {
 	var at string
 	atFlag(f, &at, "use the last backup until this `time`")
 	f.String(&r.as, "as", "", complete.PredictNothing, "restore into a new fork with this `name`, and change nothing else")
-	f.Bool(&r.newest, "newest", "give databases all saved changes, although rows may then lack their files")
-	f.Bool(&r.startEmpty, "start-empty", "let apps start without the data that has no backup")
-	f.Bool(&r.allowMissingApps, "allow-missing-apps", "replace the workspace although apps lack their recipes or images")
+	wholeWorkspaceFlags(f, &r.newest, &r.startEmpty, &r.allowMissingApps)
 	r.approval = cli.ApprovalFlag(f)
 	r.opts = newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore a workspace with its data and apps",
 		Args:     "[ID]",
-		Help: `It brings back the databases, the volumes and the releases of one backup: by default the newest that has apps.
+		Help: `"waypoint restore" does this too, and changes nothing if it fails.
+
+It brings back the databases, the volumes and the releases of one backup in the bucket: by default the newest that has apps.
 It needs no project file and no registry, and also restores a workspace or a project that was destroyed.
 
 If the workspace has apps or data, the command says what it replaces, and asks. The apps serve until all backups are
-read and verified. The present databases are kept under other names, and the present files as snapshots or volumes.
+read and verified. The present databases are kept under other names, and the present files as backups or volumes.
 
 No app starts before its data is back. If the command is interrupted, repeat it: it goes on with the same backup.`,
 		Examples: `waypoint backup restore -project=shop -at=10:30
@@ -99,6 +101,13 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	if err != nil {
 		return err
 	}
+	history, err := listHistory(ctx, cc, into.Project, from)
+	hasHistory := !errs.Is(err, errs.Unimplemented)
+	isOnlyOnMachines := func(b *historypb.Backup) bool { return strings.EqualFold(b.GetId(), r.id) && !b.GetInBucket() }
+	if slices.ContainsFunc(history, isOnlyOnMachines) {
+		plain := &restoreRun{request: &historypb.PlanRequest{Id: r.id, As: r.as, Newest: r.newest}, approval: r.approval, opts: r.opts}
+		return plain.run(ctx, env, cc, &cli.Selection{Project: into.Project, Workspace: from})
+	}
 	c, err := r.choose(saved.GetCheckpoints(), from, present.GetRestore())
 	if err != nil {
 		return err
@@ -106,8 +115,11 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty, AllowMissingApps: r.allowMissingApps}
 	goesOn := present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() == c.GetId()
 	work.Replace = c != nil && from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
+	work.Exact = hasHistory && c != nil && (r.id != "" || r.until != nil)
+	work.KeepsPresent = hasHistory && work.GetReplace() && !present.GetRestore().IsUnfinished()
 	if c != nil {
 		showBackup(env, c)
+		r.showLater(env, c, history, present)
 	}
 	if work.Replace {
 		warnOfChangedSecrets(ctx, env, cc, into.Ref(), c.GetTakenAt().AsTime())
@@ -116,19 +128,46 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 		}
 	}
 	if lacksProject {
-		create := &projectpb.ApplyProjectRequest{Name: into.Project}
-		if _, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, create); err != nil {
-			return fmt.Errorf("create project %s: %w", into.Project, err)
+		if err := provideProject(ctx, cc, into.Project); err != nil {
+			return err
 		}
 	}
 	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_RESTORE, Checkpoint: work}
-	if err := r.opts.onHost(env, target.GetHost()).submitForWorkspace(ctx, env, cc, into, spec); err != nil {
+	opts := r.opts.onHost(env, target.GetHost())
+	if err := opts.submitForWorkspace(ctx, env, cc, into, spec); err != nil || opts.conn.JSON || opts.detach {
 		return err
 	}
-	if r.opts.conn.JSON || r.opts.detach {
-		return nil
+	if err := showRestored(ctx, env, cc, into, c); err != nil || !work.GetKeepsPresent() {
+		return err
 	}
-	return showRestored(ctx, env, cc, into, c)
+	if b := backupOfJobs(ctx, env, cc, into, backuppb.Reason_REASON_RESTORE, opts.jobID); b != nil && b.GetObstacle() == "" {
+		return output.Linef("To undo this, run: %s", restoreCall(into, b.GetId(), ""))(env.Stdout)
+	}
+	return nil
+}
+
+// showLater says which newer data the restore of a backup leaves out, and how to get it.
+func (r *backupRestore) showLater(
+	env *cli.Env, c *checkpointpb.Checkpoint, history []*historypb.Backup, present *workspacepb.Contents,
+) {
+	hasArchive := func(db *checkpointpb.Database) bool { return db.GetRepository() != nil && db.GetLsn() != "" }
+	hasFiles := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
+	mayGetAllRows := r.id == "" && r.until == nil && len(present.GetDatabases()) == 0 && !slices.ContainsFunc(c.GetVolumes(), hasFiles)
+	switch {
+	case r.newest || !slices.ContainsFunc(c.GetDatabases(), hasArchive):
+	case mayGetAllRows:
+		fmt.Fprintln(env.Stderr, "If its databases no longer exist, they get all later rows too. For those of that time, name the backup's ID.")
+	default:
+		fmt.Fprintln(env.Stderr, "Rows from after that time are left out, although the bucket may have them. To get them too, add -newest.")
+	}
+	isNearer := func(b *historypb.Backup) bool {
+		at := b.GetTakenAt().AsTime()
+		return !b.GetInBucket() && b.GetObstacle() == "" && at.After(c.GetTakenAt().AsTime()) && !at.After(r.until.AsTime())
+	}
+	if at := slices.IndexFunc(history, isNearer); at >= 0 {
+		fmt.Fprintf(env.Stderr, "The machines have a nearer backup, of %s: \"waypoint restore -at\" takes that.\n",
+			prepare.LocalTime(history[at].GetTakenAt().AsTime(), env.Now()))
+	}
 }
 
 // choose returns the backup to restore from a list that has the oldest first. It returns nil if the user only gives up
@@ -147,7 +186,7 @@ func (r *backupRestore) choose(
 	for _, c := range slices.Backward(saved) {
 		isTooNew := r.until != nil && c.GetTakenAt().AsTime().After(r.until.AsTime())
 		switch {
-		case strings.EqualFold(c.GetId(), id):
+		case strings.EqualFold(c.GetId(), id), id != "" && strings.EqualFold(c.GetOriginal().GetId(), id):
 			return c, nil
 		case id != "" || isTooNew || c.GetPartial():
 		case len(c.GetApps()) > 0:
@@ -177,7 +216,7 @@ func (r *backupRestore) choose(
 func showBackup(env *cli.Env, c *checkpointpb.Checkpoint) {
 	w := output.Escaping(env.Stderr)
 	fmt.Fprintf(w, "Backup %s was taken %s (%s):\n", c.GetId(), takenAt(env, c), output.Ago(env.Now(), c.GetTakenAt()))
-	fmt.Fprintf(w, "  apps: %s\n  data: %s\n", cmp.Or(savedApps(c), "none"), cmp.Or(savedData(c), "none"))
+	fmt.Fprintf(w, "  apps: %s\n  data: %s\n", cmp.Or(versionsOf(c.GetApps()), "none"), cmp.Or(savedData(c), "none"))
 	for _, what := range c.GetLeftOut() {
 		fmt.Fprintf(w, "  left out: %s\n", what)
 	}
@@ -214,10 +253,6 @@ func showRestored(ctx context.Context, env *cli.Env, cc cli.Conn, into *cli.Sele
 	if err := output.Linef("%s", text)(env.Stdout); err != nil {
 		return err
 	}
-	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: into.Ref()})
-	if err != nil {
-		fmt.Fprintf(env.Stderr, "Warning: cannot look up the URLs: %v\n", err)
-		return nil // The job itself has succeeded.
-	}
-	return showURLs(env.Stdout, status.GetApps())
+	showRestoredURLs(ctx, env, cc, into)
+	return nil
 }

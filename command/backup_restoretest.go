@@ -80,7 +80,10 @@ func testWorkspaces(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFla
 	if err != nil {
 		return err
 	}
-	if status.GetLocation() != "" && !slices.ContainsFunc(status.GetWorkspaces(), (*checkpointpb.WorkspaceStatus).GetCovered) {
+	if status.GetLocation() == "" {
+		return errs.New(errs.Conflict, "%s", status.GetProblem())
+	}
+	if !slices.ContainsFunc(status.GetWorkspaces(), (*checkpointpb.WorkspaceStatus).GetCovered) {
 		return errs.New(errs.NotFound, `there are no backups to test: see "waypoint backup status"`)
 	}
 	return eachCovered(status, func(w *checkpointpb.WorkspaceStatus, name string) error {

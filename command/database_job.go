@@ -74,7 +74,9 @@ func databaseRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Restore a database's backups into a new one",
 		Args:     "[NAME]",
-		Help: `It never replaces a database. The new one has the settings of the old one, and passwords and
+		Help: `To put earlier data in a database's place, use "waypoint restore -at=TIME NAME".
+
+It never replaces a database. The new one has the settings of the old one, and passwords and
 backups of its own. For the apps to use it, run "waypoint database replace".
 
 Redis has only snapshots: -at goes to the newest backup before that time.
@@ -157,11 +159,12 @@ func databaseDestroyCommand() *cli.Command {
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
 		"the database's `name` again, instead of the question; required without a terminal")
 	opts := newDatabaseJobFlags(f)
+	last := lastBackupFlag(f, opts)
 	return &cli.Command{
 		Synopsis: "Destroy a database and its data",
 		Args:     "[NAME]",
-		Help: `It asks for the database's name, then deletes its data and the backups on its machines. Backups
-in a bucket stay. A machine that is off deletes its part when it returns.
+		Help: `It asks for the database's name. If the cluster has a bucket, it makes a last backup. Then it deletes the
+data and the backups on its machines. Backups in a bucket stay. A machine that is off deletes its part when it returns.
 
 It refuses while an app that serves or runs uses the database. "waypoint destroy" keeps databases. While the
 project file has its block, "waypoint up" creates an empty one again. ` + databaseHelp,
@@ -173,27 +176,39 @@ project file has its block, "waypoint up" creates an empty one again. ` + databa
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				db := status.GetDatabase()
-				if err := confirmDatabase(env, db, confirmed); err != nil {
+				if err := confirmDatabase(ctx, env, cc, db, confirmed, last); err != nil {
 					return err
 				}
 				work := &jobpb.DatabaseWork{Name: db.Name(), Force: force}
 				const operation = jobpb.Operation_OPERATION_DATABASE_DESTROY
-				return opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work)
+				return last.sayWayBack(env, opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work))
 			}
 			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},
 	}
 }
 
-// confirmDatabase has the user confirm that a database is destroyed.
-func confirmDatabase(env *cli.Env, db *databasepb.Database, given string) error {
+// confirmDatabase has the user confirm that a database is destroyed, and makes its last backup.
+func confirmDatabase(ctx context.Context, env *cli.Env, cc cli.Conn, db *databasepb.Database, given string, last *lastBackup) error {
 	backups := ", and all its backups."
 	if db.GetSpec().Location() != "" {
 		backups = "; its backups stay in the bucket."
 	}
 	warning := fmt.Sprintf("This deletes all data of %s in workspace %s%s",
 		output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), backups)
-	return confirmName(env, warning, "database", db.Name(), given)
+	switch {
+	case db.GetKeptFor() != "":
+		warning += " The backup " + db.GetKeptFor() + ", from before a restore, needs that data."
+	case db.GetState() == databasepb.State_STATE_READY:
+		hasOwnBucket := db.GetSpec().Location() != "" && !db.GetSpec().GetStore().GetGateway()
+		if text := last.plan(ctx, cc, db.GetApp().GetProject(), db.GetApp().GetWorkspace(), db.Name()); last.hasBucket || !hasOwnBucket {
+			warning += " " + text
+		}
+	}
+	if err := confirmName(env, warning, "database", db.Name(), given); err != nil {
+		return err
+	}
+	return last.take(ctx, env, cc, given != "")
 }
 
 // confirmName has the user confirm a warning about a database or a volume, by typing its name. It does not ask if

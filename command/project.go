@@ -129,12 +129,15 @@ func projectDestroyCommand() *cli.Command {
 	var app string
 	f.String(&app, "app", "", cli.CompleteApps(f), "delete only this `app`, in all workspaces")
 	approve := cli.ApprovalFlag(f)
+	last := lastBackupFlag(f, &jobFlags{log: cli.LogFlags(f, "error")})
 	conn := cli.CallFlags(f)
+	last.opts.conn = conn
 	return &cli.Command{
 		Synopsis: "Delete a project, or one of its apps",
 		Args:     "NAME",
 		Help: `This also deletes the project's records, its configuration variables and the passwords of its
-backups. It fails while the project has deployments: run "waypoint destroy" first.
+backups. It fails while the project has deployments: run "waypoint destroy" first. If the cluster has a bucket, the
+command first makes a last backup of each workspace that has data.
 
 Its volumes stay. Tokens and rules of single sign-on that are limited to it are suspended, except for your own
 token until somebody else takes the name. A new project of this name gets none of these without "waypoint
@@ -153,8 +156,11 @@ project file too, or the next "waypoint up" registers it again.`,
 					request := &projectpb.DestroyAppRequest{Project: name, App: projectfile.CanonicalName(app)}
 					return destroyApp(ctx, env, cc, conn, approve, request)
 				}
-				question := fmt.Sprintf("%sDelete project %s?", passwordWarning(ctx, cc, name), name)
+				question := fmt.Sprintf("%s%s Delete project %s?", passwordWarning(ctx, cc, name), last.plan(ctx, cc, name, "", ""), name)
 				if err := approve.Confirm(env, question); err != nil {
+					return err
+				}
+				if err := last.take(ctx, env, cc, approve.Given); err != nil {
 					return err
 				}
 				req := &projectpb.DestroyProjectRequest{Name: name}
@@ -162,9 +168,9 @@ project file too, or the next "waypoint up" registers it again.`,
 				if err != nil {
 					return fmt.Errorf("delete project %s: %w", name, err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error {
+				return last.sayWayBack(env, conn.Show(env, reply, func(w io.Writer) error {
 					return showDestroyed(w, name, reply.GetPredecessor())
-				})
+				}))
 			})
 		}),
 	}

@@ -26,9 +26,7 @@ It does not need the project's directory: select another project with -p.
 
 ` + operationHelp,
 		Examples: `waypoint rollback
-			waypoint rollback -p=shop -app=web
-			waypoint rollback -data
-			waypoint rollback -data -list`,
+			waypoint rollback -p=shop -app=web`,
 		Flags:   f,
 		Signals: true,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {

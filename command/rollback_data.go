@@ -16,10 +16,8 @@ import (
 	"waypoint/errs"
 )
 
-const dataRollbackHelp = `With -data, all apps, volumes with copies and PostgreSQL databases of the workspace return to the
-checkpoint from before the last update. After several failed updates, that is the checkpoint from before the first one.
-The command says which writes that drops, and asks. Requests wait while the apps restart, and a failure changes nothing.
-The present versions and data become a checkpoint too, and the command says how to return to it.`
+const dataRollbackHelp = `It leaves the data as it is. For the files and rows too, use "waypoint restore -before=VERSION". The flag -data
+does the same for the last update or, after several failed ones, for the first of them.`
 
 // dataRollback has the flags of "waypoint rollback -data".
 type dataRollback struct {
@@ -105,7 +103,7 @@ func checkpointTable(env *cli.Env, reply *checkpointpb.ListRollbacksResponse) *o
 		case c.GetKept().GetAfterFailure():
 			note = "taken after a failure"
 		}
-		table.Row(c.GetId(), takenAt(env, c), checkpointOccasion(c.GetKept()), savedApps(c), note)
+		table.Row(c.GetId(), takenAt(env, c), checkpointOccasion(c.GetKept()), versionsOf(c.GetApps()), note)
 	}
 	return table
 }

@@ -113,13 +113,16 @@ func volumeRemoveCommand() *cli.Command {
 	scope := cli.ProjectScopeFlags(f)
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
 		"the volume's `name` again, instead of the question; required without a terminal")
+	last := lastBackupFlag(f, &jobFlags{scope: scope, log: cli.LogFlags(f, "error")})
 	conn := cli.CallFlags(f)
+	last.opts.conn = conn
 	return &cli.Command{
 		Synopsis: "Delete a volume with all of its copies",
 		Args:     "VOLUME",
-		Help: `It asks for the volume's name, and then deletes the volume's files and snapshots on all machines. A
-machine that is off deletes its copy when it returns. Backups stay. It refuses while a deployment mounts the volume.
-While the project file has the volume, "waypoint up" creates an empty one again.
+		Help: `It asks for the volume's name. If the cluster has a bucket, it makes a last backup. Then it deletes the
+volume's files and its backups on all machines. A machine that is off deletes its copy when it returns. Backups in a
+bucket stay. It refuses while a deployment mounts the volume. While the project file has the volume, "waypoint up"
+creates an empty one again.
 
 VOLUME is a name, or the ID that "waypoint volume list" gives for a volume of a destroyed project. To delete a
 plain volume, run "docker volume rm" on its machine.`,
@@ -138,8 +141,14 @@ plain volume, run "docker volume rm" on its machine.`,
 					return err
 				}
 				warning := fmt.Sprintf("This deletes all files of volume %s/%s in workspace %s (%s), with all copies "+
-					"and snapshots.", v.GetProject(), v.GetName(), v.GetWorkspace(), amount.Bytes(v.Bytes()))
+					"and its backups on the machines.", v.GetProject(), v.GetName(), v.GetWorkspace(), amount.Bytes(v.Bytes()))
+				if v.GetName() == name { // Otherwise it is of a destroyed project, which has no more backups.
+					warning += " " + last.plan(ctx, cc, v.GetProject(), v.GetWorkspace(), v.GetName())
+				}
 				if err := confirmName(env, output.Escape(warning), "volume", v.GetName(), confirmed); err != nil {
+					return err
+				}
+				if err := last.take(ctx, env, cc, confirmed != ""); err != nil {
 					return err
 				}
 				request := &copiespb.RemoveRequest{Project: v.GetProject(), Id: v.GetId()}
@@ -148,7 +157,7 @@ plain volume, run "docker volume rm" on its machine.`,
 					return fmt.Errorf("remove volume %s: %w", v.GetName(), err)
 				}
 				done := output.Linef("Removed volume %s. Its machines delete its files.", v.GetName())
-				return conn.Show(env, reply, done)
+				return last.sayWayBack(env, conn.Show(env, reply, done))
 			})
 		},
 	}

@@ -3,9 +3,13 @@ package command
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/api/apppb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/client/prepare"
@@ -79,7 +83,9 @@ func volumeRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Restore volumes from their backups or snapshots",
 		Args:     "VOLUME...",
-		Help: `The backup is downloaded and verified first. Then the apps with the volume stop, its files are
+		Help: `"waypoint restore VOLUME" does this too, and changes nothing if it fails.
+
+The backup is downloaded and verified first. Then the apps with the volume stop, its files are
 copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
 when you no longer need it. A volume with copies keeps its present files as a snapshot instead.
 
@@ -113,6 +119,11 @@ or web/v12. Its apps restart in their present versions. Its present files become
 			if err != nil {
 				return err
 			}
+			if until != nil && host == "" {
+				if args, err = restoreFromMachines(ctx, env, opts, args, until, approve); err != nil || len(args) == 0 {
+					return err
+				}
+			}
 			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				spec, err := jobs.hosts.VolumeRestore(v, host, until)
 				if err != nil {
@@ -131,6 +142,31 @@ or web/v12. Its apps restart in their present versions. Its present files become
 	}
 }
 
+// restoreFromMachines restores the volumes whose nearest backup until a time is on the machines. It returns the names of
+// the others.
+func restoreFromMachines(
+	ctx context.Context, env *cli.Env, opts *jobFlags, names []string, until *timestamppb.Timestamp, approve *cli.Approval,
+) (others []string, _ error) {
+	byBackup := map[string][]string{}
+	err := opts.conn.RunIn(ctx, env, opts.scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
+		for _, name := range names {
+			plan, err := planRestore(ctx, env, cc, sel, &historypb.PlanRequest{At: until, Target: name + ":"})
+			if err != nil || !plan.GetFromMachines() { // The search for a backup elsewhere explains the error.
+				others = append(others, name)
+				continue
+			}
+			byBackup[plan.GetBackup().GetId()] = append(byBackup[plan.GetBackup().GetId()], name)
+		}
+		return nil
+	})
+	for _, id := range slices.Sorted(maps.Keys(byBackup)) {
+		if err == nil {
+			err = restoreSnapshots(ctx, env, opts, byBackup[id], id, approve)
+		}
+	}
+	return others, err
+}
+
 // restorableNames lists the names of volumes that have backups or snapshots. After an error there are none.
 func restorableNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
 	names := slices.Concat(volumeNames(ctx, cc, ref), copiesNames(ctx, cc, ref))
@@ -144,6 +180,8 @@ type volumeJobs struct {
 	env   *cli.Env
 	cc    cli.Conn
 	hosts prepare.Hosts
+
+	lastID string // of the job that was submitted last
 }
 
 // volumeFunc is what a command does with each volume that the user has selected.
@@ -207,5 +245,7 @@ func (j *volumeJobs) run(ctx context.Context, spec *jobpb.Spec) error {
 	host := spec.GetTarget().GetHost()
 	opts.remote = slices.Contains(j.hosts.Agents, host) || (host == "" && len(j.hosts.Agents) > 0)
 	sel := &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
-	return opts.submit(ctx, j.env, j.cc, sel, spec)
+	err := opts.submit(ctx, j.env, j.cc, sel, spec)
+	j.lastID = opts.jobID
+	return err
 }

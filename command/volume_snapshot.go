@@ -105,6 +105,8 @@ func snapshotName(s *copiespb.Snapshot) string {
 		return beforeRestore
 	case copiespb.Snapshot_KIND_TAKEOVER:
 		return beforeTakeover
+	case copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_REQUEST:
+		return "-"
 	}
 	if s.GetApp() == "" { // The update has deployed only apps without this volume, or none.
 		return cmp.Or(cmp.Or(s.GetDeployments()...), "update")
@@ -117,7 +119,9 @@ func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []st
 	volumes, _ := listVolumes(ctx, cc, ref)
 	for _, v := range volumes {
 		for _, s := range prepare.Restorable(v.GetCopies()) {
-			names = append(names, snapshotName(s))
+			if name := snapshotName(s); name != "-" {
+				names = append(names, name)
+			}
 		}
 	}
 	slices.Sort(names)
@@ -285,6 +289,9 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 // snapshotEvent says before what a snapshot was taken: "web/v12", "a restore" or "a takeover".
 func snapshotEvent(s *copiespb.Snapshot) string {
 	name := snapshotName(s)
+	if name == "-" {
+		return "later changes"
+	}
 	if name == beforeRestore || name == beforeTakeover {
 		return "a " + name
 	}

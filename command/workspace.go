@@ -107,12 +107,13 @@ func workspaceDestroyCommand() *cli.Command {
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
 		"the workspace's `name` again, instead of the question; required without a terminal")
 	opts := newWorkspaceJobFlags(f)
+	last := lastBackupFlag(f, opts)
 	return &cli.Command{
 		Synopsis: "Destroy a workspace and its data",
 		Args:     "NAME",
-		Help: `It lists what the workspace has, and asks for its name. Then it cancels the workspace's jobs, and deletes
-its apps, databases, volumes, images, hostnames, variables, secrets and records. Backups in a bucket stay, and so
-do forks of the workspace.
+		Help: `It lists what the workspace has, and asks for its name. If the cluster has a bucket, it makes a last backup.
+Then it cancels the workspace's jobs, and deletes its apps, databases, volumes, images, hostnames, variables, secrets and
+records. Backups in a bucket stay, and so do forks of the workspace.
 
 It fails while a machine is off. Repeat the command when that machine is back, or add -force if it is lost.`,
 		Examples: `waypoint workspace destroy rehearsal
@@ -136,11 +137,15 @@ It fails while a machine is off. Repeat the command when that machine is back, o
 					return err
 				}
 				showLosses(output.Escaping(env.Stderr), sel, found)
-				if err := confirmName(env, "This cannot be undone.", "workspace", sel.Workspace, confirmed); err != nil {
+				warning := last.plan(ctx, cc, sel.Project, sel.Workspace, "")
+				if err := confirmName(env, warning, "workspace", sel.Workspace, confirmed); err != nil {
+					return err
+				}
+				if err := last.take(ctx, env, cc, confirmed != ""); err != nil {
 					return err
 				}
 				work := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY, Force: force}
-				return opts.submitForWorkspace(ctx, env, cc, sel, work)
+				return last.sayWayBack(env, opts.submitForWorkspace(ctx, env, cc, sel, work))
 			})
 		},
 	}

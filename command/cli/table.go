@@ -31,7 +31,7 @@ func (t Table) Run(ctx context.Context, env *Env, args []string) int {
 			c.Commands[alias] = c.Commands[e.Name]
 			c.HiddenCommands = append(c.HiddenCommands, alias)
 		}
-		if e.Hidden {
+		if e.Hidden || (e.Superseded && env.Getenv("COMP_LINE") == "") {
 			c.HiddenCommands = append(c.HiddenCommands, e.Name)
 		}
 	}
@@ -86,6 +86,8 @@ type Entry struct {
 
 	Aliases []string // other words in place of the last word of Name
 	Hidden  bool     // only programs run the command, so lists of commands and completion leave it out
+	// Superseded is true if another command does the same better. The help of its group then leaves it out.
+	Superseded bool
 }
 
 // aliasNames returns the other names of the command, with all their words.

@@ -1,7 +1,9 @@
 package operator
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/posener/complete"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
@@ -16,6 +19,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/internal/backup"
 	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/recovery"
@@ -26,7 +30,7 @@ writes the recovery file. The store's key comes from AWS_ACCESS_KEY_ID and AWS_S
 the recovery file keep it.
 
 Repeat the command to replace the key or the endpoint. Without an argument, it only writes the recovery file again.
-It never overwrites a file.`
+It never overwrites a file. With only -every or -min-keep, it changes just those.`
 
 // storeWait is how long a server may take to try a store.
 const storeWait = 20 * time.Second
@@ -37,6 +41,10 @@ func BackupSetupCommand() *cli.Command {
 	setup := BackupFlags(f, "")
 	f.Bool(&setup.startOver, "start-over",
 		"begin anew, as in another bucket; the cluster forgets its backups so far, but does not delete them")
+	var every, minKeep string
+	f.String(&every, "every", "", complete.PredictAnything, "`time` between the backups of each workspace; at first 1h")
+	f.String(&minKeep, "min-keep", "", complete.PredictAnything,
+		"`time` for which backups stay, however short a \"keep\" in a project file is; at first 7d")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up the whole cluster to a bucket",
@@ -44,6 +52,7 @@ func BackupSetupCommand() *cli.Command {
 		Help:     backupSetupHelp,
 		Examples: `waypoint backup setup s3://acme/waypoint -region=eu-west-1
 			waypoint backup setup s3://acme/waypoint -endpoint=https://s3.example.com
+			waypoint backup setup -every=15m
 			waypoint backup setup -recovery-file=second-copy.recovery`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
@@ -55,8 +64,18 @@ func BackupSetupCommand() *cli.Command {
 			if err := setup.Parse(env); err != nil {
 				return err
 			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				result, err := setup.Apply(ctx, cc)
+			schedule, err := parseSchedule(every, minKeep)
+			if err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
+				result := &BackupResult{}
+				if schedule == nil || setup.Location != "" || f.IsSet("recovery-file") {
+					result, err = setup.Apply(ctx, cc)
+				}
+				if err == nil && schedule != nil {
+					err = result.setSchedule(ctx, cc, schedule)
+				}
 				if err != nil {
 					return err
 				}
@@ -68,6 +87,27 @@ func BackupSetupCommand() *cli.Command {
 			})
 		},
 	}
+}
+
+// parseSchedule reads -every and -min-keep. It returns nil if both are empty.
+func parseSchedule(every, minKeep string) (*bucketpb.Schedule, error) {
+	if every == "" && minKeep == "" {
+		return nil, nil
+	}
+	var failures []error
+	parse := func(text string) *durationpb.Duration {
+		if text == "" {
+			return nil
+		}
+		d, err := amount.ParseSpan(text)
+		failures = append(failures, err)
+		return durationpb.New(d)
+	}
+	schedule := &bucketpb.Schedule{Every: parse(every), MinKeep: parse(minKeep)}
+	if err := cmp.Or(errors.Join(failures...), backup.CheckSchedule(schedule)); err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	return schedule, nil
 }
 
 // BackupSetup gives a cluster its bucket, and writes the recovery file.
@@ -195,6 +235,22 @@ type BackupResult struct {
 	Versioning   string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
 	RecoveryFile string `json:"recoveryFile"`
 	EarlierFile  string `json:"earlierFile,omitempty"` // the new name of the file that had this path
+	Every        string `json:"every,omitempty"`       // like MinKeep, it is empty unless the command has set one of them
+	MinKeep      string `json:"minKeep,omitempty"`
+}
+
+func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterface, schedule *bucketpb.Schedule) error {
+	answer, err := bucketpb.NewBucketServiceClient(cc).SetSchedule(ctx, schedule)
+	if errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, "-every and -min-keep need release 0.5 on all servers: upgrade them first")
+	}
+	if err != nil {
+		return fmt.Errorf("set the schedule of backups: %w", err)
+	}
+	r.Location = answer.GetSettings().Location()
+	r.Every = amount.Span(backup.Every(answer.GetSettings()))
+	r.MinKeep = amount.Span(backup.MinKeep(answer.GetSettings()))
+	return nil
 }
 
 func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
@@ -215,6 +271,12 @@ func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceC
 func (r *BackupResult) Show(w io.Writer) {
 	w = output.Escaping(w)
 	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
+	if r.Every != "" {
+		fmt.Fprintf(w, "Each workspace gets one every %s, and no project keeps them for less than %s.\n", r.Every, r.MinKeep)
+	}
+	if r.RecoveryFile == "" {
+		return
+	}
 	switch r.Versioning {
 	case "on":
 		fmt.Fprintln(w, "The bucket keeps versions. Make sure that this key may not delete them.")

@@ -1,0 +1,114 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/client/prepare"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// lastBackup is the backup that a command makes before it deletes data.
+type lastBackup struct {
+	opts    *jobFlags
+	skipped bool
+
+	target     string // a volume or a database; empty for whole workspaces
+	hasBucket  bool
+	workspaces []*checkpointpb.WorkspaceStatus // that get a backup
+	waysBack   []string                        // a command for each backup that was made
+}
+
+// lastBackupFlag adds -no-backup. The backup runs with the connection and the logging of opts.
+func lastBackupFlag(f *cli.Flags, opts *jobFlags) *lastBackup {
+	l := &lastBackup{opts: opts}
+	f.Bool(&l.skipped, "no-backup", "make no last backup in the cluster's bucket first")
+	return l
+}
+
+// plan finds the workspaces that get a backup: the named one, or all of the project for "". It returns a sentence for
+// the command's question. After an error nothing is known, and no backup is made.
+func (l *lastBackup) plan(ctx context.Context, cc cli.Conn, project, workspace, target string) string {
+	l.target = target
+	status, err := checkpointpb.NewBackupServiceClient(cc).Status(ctx, &checkpointpb.StatusRequest{Project: project, Workspace: workspace})
+	if err != nil {
+		return "No last backup is made."
+	}
+	l.hasBucket = status.GetLocation() != ""
+	for _, w := range status.GetWorkspaces() {
+		isLeftOut := slices.Contains(w.GetLeftOut(), "volume "+target+" (backup = false)") ||
+			slices.Contains(w.GetLeftOut(), "database "+target+" (backup = false)")
+		if l.hasBucket && w.GetCovered() && !isLeftOut && !l.skipped {
+			l.workspaces = append(l.workspaces, w)
+		}
+	}
+	switch {
+	case len(l.workspaces) > 0:
+		return "A last backup goes to the bucket first."
+	case l.hasBucket:
+		return "No last backup is made, so this is final."
+	}
+	return "The cluster has no bucket for a last backup, so this is final."
+}
+
+// take makes the backups. If one fails, a user who has answered the question is asked again. One who has answered in
+// advance only gets a warning, so that a bucket which is away stops no script.
+func (l *lastBackup) take(ctx context.Context, env *cli.Env, cc cli.Conn, isApproved bool) error {
+	opts, aside := asideFlags(l.opts, env)
+	for _, w := range l.workspaces {
+		name := output.Escape(inWorkspace(w.GetProject(), w.GetWorkspace()))
+		fmt.Fprintf(env.Stderr, "Making a last backup of %s. To skip that, add -no-backup.\n", name)
+		err := l.takeOne(ctx, opts, aside, cc, w)
+		if errors.Is(err, cli.ErrInterrupted) || errs.Is(err, errs.Canceled) {
+			return err
+		}
+		if err == nil {
+			continue
+		}
+		newest := "It has no complete backup."
+		if at := w.GetStatus().GetBackedUpAt(); at != nil {
+			newest = fmt.Sprintf("Its newest complete backup is from %s.", output.Ago(env.Now(), at))
+		}
+		fmt.Fprintf(env.Stderr, "Warning: the last backup of %s has failed: %s\n%s\n", name, output.Escape(err.Error()), newest)
+		if err := (&cli.Approval{Given: isApproved}).Confirm(env, "Go on without it?"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *lastBackup) takeOne(ctx context.Context, opts *jobFlags, env *cli.Env, cc cli.Conn, w *checkpointpb.WorkspaceStatus) error {
+	sel := &cli.Selection{Project: w.GetProject(), Workspace: w.GetWorkspace()}
+	spec := prepare.WorkspaceBackup(sel.Project, sel.Workspace, w.GetHost())
+	if !hasHistory(ctx, cc, sel) {
+		_, err := runWhereDataIs(ctx, opts, env, cc, spec)
+		return err
+	}
+	spec.Backup = &jobpb.BackupWork{Reason: backuppb.Reason_REASON_REMOVAL, Target: l.target}
+	id, err := runWhereDataIs(ctx, opts, env, cc, spec)
+	if err != nil {
+		return err
+	}
+	if b := backupOfJobs(ctx, env, cc, sel, backuppb.Reason_REASON_REMOVAL, id); b != nil {
+		l.waysBack = append(l.waysBack, restoreCall(sel, b.GetId(), l.target))
+	}
+	return nil
+}
+
+// sayWayBack ends the output of the command, unless that has failed. It returns err.
+func (l *lastBackup) sayWayBack(env *cli.Env, err error) error {
+	if err != nil {
+		return err
+	}
+	for _, command := range l.waysBack {
+		fmt.Fprintf(env.Stderr, "To get it back, run: %s\n", output.Escape(command))
+	}
+	return nil
+}

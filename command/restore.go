@@ -1,0 +1,196 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/historypb"
+	"waypoint/api/projectpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+)
+
+const restoreHelp = `It brings back the whole site with its versions, files and rows. With a TARGET, it brings back only one
+database, one volume, or one file or directory such as uploads:/2026/photo.jpg. It needs no project file, and also
+brings back what was destroyed.
+
+It takes the newest state that the site had up to -at, on the machines or in the bucket. A PostgreSQL database alone
+goes back to that very second. "waypoint backup list" shows all backups with their IDs.
+
+The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
+returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the
+question says so. Single files come back while the apps run.`
+
+func restoreCommand() *cli.Command {
+	f := cli.NewFlags()
+	request := &historypb.PlanRequest{}
+	var at string
+	atFlag(f, &at, "go back to this `time`")
+	f.String(&request.Before, "before", "", f.FromCluster(updateNames),
+		"go back to before the update to this `version`, such as v12 or web/v12, or before the last \"restore\" or \"takeover\"")
+	f.String(&request.As, "as", "", complete.PredictNothing,
+		"replace nothing, and restore into a new workspace, database, volume or file with this `name`")
+	f.Bool(&request.Delete, "delete", "for a path: also delete the files there that the backup lacks")
+	f.Bool(&request.Force, "force", "go on although the present state cannot be saved, or a restored app does not start")
+	wholeWorkspaceFlags(f, &request.Newest, &request.StartEmpty, &request.AllowMissingApps)
+	r := &restoreRun{request: request, approval: cli.ApprovalFlag(f), opts: newDatabaseJobFlags(f)}
+	return &cli.Command{
+		Synopsis: "Go back to an earlier state of a site, a database, a volume or a file",
+		Args:     "[ID] [TARGET]",
+		Help:     restoreHelp,
+		Examples: `waypoint restore -at=yesterday
+			waypoint restore -before=v12
+			waypoint restore -at=10:30 db
+			waypoint restore -at=10:30 uploads:/2026/photo.jpg
+			waypoint restore -at=10:30 -as=before
+			waypoint restore 01JN3Q8Z5T2W7C9XKD4M6RBVEA uploads`,
+		Flags:    f,
+		Signals:  true,
+		Complete: f.FromCluster(restoreTargets),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := parseRestore(f, env, args, at, request); err != nil {
+				return err
+			}
+			sel, err := r.opts.scope.Select(env)
+			if err != nil {
+				return err
+			}
+			return r.opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error { return r.run(ctx, env, cc, sel) })
+		},
+	}
+}
+
+// wholeWorkspaceFlags adds the flags with which a workspace comes back although its backup lacks something.
+func wholeWorkspaceFlags(f *cli.Flags, newest, startEmpty, allowMissingApps *bool) {
+	f.Bool(newest, "newest", "give databases all saved changes, although rows may then lack their files")
+	f.Bool(startEmpty, "start-empty", "let apps start without the data that has no backup")
+	f.Bool(allowMissingApps, "allow-missing-apps", "replace the workspace although the backup cannot start all of its apps")
+}
+
+// parseRestore puts the arguments and -at into the request.
+func parseRestore(f *cli.Flags, env *cli.Env, args []string, at string, request *historypb.PlanRequest) error {
+	// An empty value, as from an unset variable in a script, must not replace a whole site by its newest backup.
+	values := map[string]string{"at": at, "before": request.GetBefore(), "as": request.GetAs()}
+	for _, name := range []string{"at", "before", "as"} {
+		if f.IsSet(name) && values[name] == "" {
+			return cli.Usagef("-%s cannot be empty", name)
+		}
+	}
+	if slices.Contains(args, "") {
+		return cli.Usagef("the ID and the target cannot be empty")
+	}
+	if len(args) > 0 && isBackupID(args[0]) {
+		request.Id, args = args[0], args[1:]
+	}
+	if len(args) > 1 {
+		return cli.Usagef("name one target, such as db, uploads or uploads:/photo.jpg, after the ID of a backup or with -at")
+	}
+	request.Target = cmp.Or(args...)
+	t, err := parseRestoreTime(at, env.Now())
+	switch {
+	case err != nil:
+		return err
+	case !t.IsZero():
+		request.At = timestamppb.New(t)
+	case at != "": // It is today's date.
+		request.At = timestamppb.New(env.Now())
+	}
+	return nil
+}
+
+func isBackupID(text string) bool {
+	const idLength = 26
+	_, err := ids.Time(strings.ToUpper(text))
+	return err == nil && len(text) == idLength
+}
+
+// restoreRun is a run of "waypoint restore".
+type restoreRun struct {
+	request  *historypb.PlanRequest
+	approval *cli.Approval
+	opts     *jobFlags
+}
+
+func (r *restoreRun) run(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection) error {
+	plan, err := planRestore(ctx, env, cc, sel, r.request)
+	if err != nil {
+		return err
+	}
+	for _, effect := range plan.GetEffects() {
+		fmt.Fprintln(env.Stderr, output.Escape(effect))
+	}
+	if plan.GetQuestion() != "" {
+		warnOfChangedSecrets(ctx, env, cc, sel.Ref(), plan.GetAt().AsTime())
+		if err := r.approval.Confirm(env, plan.GetQuestion()); err != nil {
+			return err
+		}
+	}
+	if err := provideProject(ctx, cc, sel.Project); err != nil {
+		return err
+	}
+	jobs := &restoreJobs{opts: r.opts, env: env, cc: cc, sel: sel, plan: plan, target: r.request.GetTarget()}
+	if r.opts.detach {
+		return jobs.submitAll(ctx)
+	}
+	return jobs.runAll(ctx)
+}
+
+// planRestore asks the cluster what a restore in the selected workspace would do.
+func planRestore(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, request *historypb.PlanRequest,
+) (*historypb.Plan, error) {
+	request.Project, request.Workspace = sel.Project, sel.Workspace
+	zone, offset := env.Now().Zone()
+	request.ZoneName, request.ZoneOffset = zone, int32(offset)
+	plan, err := historypb.NewHistoryServiceClient(cc).PlanRestore(ctx, request)
+	if errs.Is(err, errs.Unimplemented) {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: until then, use `+
+			`"waypoint backup restore", "waypoint volume restore" or "waypoint database restore"`)
+	}
+	return plan, err
+}
+
+// provideProject creates a project that was destroyed, so that it can have jobs.
+func provideProject(ctx context.Context, cc cli.Conn, name string) error {
+	api := projectpb.NewProjectServiceClient(cc)
+	_, err := api.GetProject(ctx, &projectpb.GetProjectRequest{Name: name})
+	if errs.Is(err, errs.NotFound) {
+		_, err = api.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: name})
+	}
+	if err != nil {
+		return fmt.Errorf("find or create project %s: %w", name, err)
+	}
+	return nil
+}
+
+// restoreTargets lists the databases and volumes that have backups. After an error there are none.
+func restoreTargets(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
+	backups, _ := listHistory(ctx, cc, ref.GetProject(), ref.GetWorkspace())
+	for _, b := range backups {
+		names = append(names, b.GetDatabases()...)
+		for _, v := range b.GetVolumes() {
+			names = append(names, v.GetName())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// updateNames lists the values of -before. After an error there are none.
+func updateNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
+	backups, _ := listHistory(ctx, cc, ref.GetProject(), ref.GetWorkspace())
+	for _, b := range backups {
+		names = append(names, b.GetDeployments()...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,197 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/client/prepare"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+)
+
+// restoreJobs runs the jobs of a restore's plan.
+type restoreJobs struct {
+	opts   *jobFlags
+	env    *cli.Env
+	cc     cli.Conn
+	sel    *cli.Selection
+	plan   *historypb.Plan
+	target string // as the user has named it
+
+	submitted []string // the IDs of the plan's first jobs
+}
+
+// submitAll queues all jobs at once, so that the cluster runs one after the other.
+func (r *restoreJobs) submitAll(ctx context.Context) error {
+	var last *jobpb.SubmitResponse
+	for _, spec := range r.plan.GetJobs() {
+		spec.After = last.GetJob().GetId()
+		reply, err := jobpb.NewJobServiceClient(r.cc).Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: spec})
+		if err != nil {
+			return fmt.Errorf("submit the job %q: %w", spec.Verb(), err)
+		}
+		last = reply
+	}
+	return r.opts.detached(r.env, last)
+}
+
+// runAll follows one job after the other, and says how to undo the result.
+func (r *restoreJobs) runAll(ctx context.Context) error {
+	for _, spec := range r.plan.GetJobs() {
+		if err := r.runOne(ctx, spec); err != nil {
+			return r.explain(ctx, spec, err)
+		}
+	}
+	result := &historypb.Result{Plan: r.plan, JobIds: r.submitted, Undo: r.findUndo(ctx)}
+	return r.opts.conn.Show(r.env, result, func(w io.Writer) error {
+		fmt.Fprintln(w, output.Escape(r.plan.GetDone()))
+		if last := r.plan.GetJobs()[len(r.plan.GetJobs())-1]; r.target == "" {
+			showRestoredURLs(ctx, r.env, r.cc, &cli.Selection{Project: last.GetProject(), Workspace: last.GetWorkspace()})
+		}
+		if result.GetUndo() == "" {
+			return nil
+		}
+		return output.Linef("To undo this, run: %s", result.GetUndo())(w)
+	})
+}
+
+func (r *restoreJobs) runOne(ctx context.Context, spec *jobpb.Spec) (err error) {
+	opts, env := r.opts, r.env
+	if opts.conn.JSON {
+		opts, env = asideFlags(opts, env)
+	}
+	var id string
+	if spec.GetVolume() != "" || spec.BacksUpWorkspace() {
+		id, err = runWhereDataIs(ctx, opts, env, r.cc, spec)
+	} else {
+		onHost := opts.onHost(env, spec.GetTarget().GetHost())
+		err = onHost.submitForWorkspace(ctx, env, r.cc, &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}, spec)
+		id = onHost.jobID
+	}
+	if id != "" {
+		r.submitted = append(r.submitted, id)
+	}
+	return err
+}
+
+// explain adds to the failure of a job what the user can do next.
+func (r *restoreJobs) explain(ctx context.Context, failed *jobpb.Spec, err error) error {
+	if errors.Is(err, cli.ErrInterrupted) || errs.Is(err, errs.Canceled) || errs.Is(err, errs.PermissionDenied) {
+		return err
+	}
+	replacesSite := failed.RollsBackData() || failed.RestoresWorkspace()
+	savesPresent := failed.BacksUpWorkspace() || failed.GetOperation() == jobpb.Operation_OPERATION_VOLUME_BACKUP
+	if advice := r.plan.GetForceAdvice(); advice != "" && (replacesSite || savesPresent) {
+		err = fmt.Errorf("%w\n%s", err, advice)
+	}
+	if undo := r.findUndo(ctx); undo != "" && replacesSite { // A restore that was reverted has no such backup.
+		err = fmt.Errorf("%w\nTo return to the state from before this restore, run: %s", err, undo)
+	}
+	return err
+}
+
+// findUndo returns the command that returns to the state from before the restore, or "".
+func (r *restoreJobs) findUndo(ctx context.Context) string {
+	if r.plan.GetUndo() != "" || r.plan.GetQuestion() == "" || len(r.submitted) == 0 {
+		return r.plan.GetUndo()
+	}
+	if r.plan.GetJobs()[0].GetOperation() == jobpb.Operation_OPERATION_VOLUME_BACKUP { // It is not in the history.
+		reply, err := jobpb.NewJobServiceClient(r.cc).Get(ctx, &jobpb.GetRequest{Id: r.submitted[0]})
+		if err != nil {
+			fmt.Fprintf(r.env.Stderr, "Warning: cannot look up the backup from before the restore: %v\n", err)
+			return ""
+		}
+		return restoreCall(r.sel, "-at="+reply.GetJob().GetAssignedAt().AsTime().Format(time.RFC3339), r.target)
+	}
+	b := backupOfJobs(ctx, r.env, r.cc, r.sel, backuppb.Reason_REASON_RESTORE, r.submitted...)
+	if b == nil {
+		return ""
+	}
+	return restoreCall(r.sel, b.GetId(), r.target)
+}
+
+// backupOfJobs returns the first backup that one of these jobs has made for a reason, or nil.
+func backupOfJobs(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, reason backuppb.Reason, jobIDs ...string,
+) *historypb.Backup {
+	backups, err := listHistory(ctx, cc, sel.Project, sel.Workspace)
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "Warning: %v\n", err)
+	}
+	for _, b := range slices.Backward(backups) {
+		if b.GetReason() == reason && slices.Contains(jobIDs, b.GetJobId()) {
+			return b
+		}
+	}
+	return nil
+}
+
+// restoreCall returns the command that gives a target exactly what it has in a backup. The target may be empty.
+func restoreCall(sel *cli.Selection, backup, target string) string {
+	command := "waypoint restore" + scopeArguments(sel)
+	if _, path, _ := strings.Cut(target, ":"); path != "" {
+		command += " -delete"
+	}
+	command += " " + backup
+	if target != "" {
+		command += " " + shellWord(target)
+	}
+	return command
+}
+
+// shellWord quotes a text for a shell, unless that is not needed.
+func shellWord(text string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,:/@%+="
+	if strings.Trim(text, plain) == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// asideFlags returns flags and an environment for a job whose output is not the command's result. That output goes to
+// standard error as text, and the command waits for the job.
+func asideFlags(opts *jobFlags, env *cli.Env) (*jobFlags, *cli.Env) {
+	aside, conn, asideEnv := *opts, *opts.conn, *env
+	conn.JSON = false
+	aside.conn = &conn
+	aside.detach = false
+	asideEnv.Stdout = env.Stderr
+	return &aside, &asideEnv
+}
+
+// runWhereDataIs runs a job on the permanent runner of the host that it targets, or else inside this command. It returns
+// the job's ID once that is submitted.
+func runWhereDataIs(ctx context.Context, opts *jobFlags, env *cli.Env, cc cli.Conn, spec *jobpb.Spec) (string, error) {
+	agents, err := prepare.AgentHosts(ctx, cc)
+	if err != nil {
+		return "", err
+	}
+	jobs := &volumeJobs{flags: opts, env: env, cc: cc, hosts: prepare.Hosts{Own: env.Host, Agents: agents}}
+	if err := jobs.hosts.Check(spec.GetTarget().GetHost()); err != nil {
+		return "", err
+	}
+	err = jobs.run(ctx, spec)
+	return jobs.lastID, err
+}
+
+// showRestoredURLs prints the URLs of a workspace whose restore has succeeded.
+func showRestoredURLs(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection) {
+	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})
+	if err == nil {
+		err = showURLs(env.Stdout, status.GetApps())
+	}
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "Warning: cannot show the URLs: %v\n", err)
+	}
+}
