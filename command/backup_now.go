@@ -139,9 +139,10 @@ func awaitManifest(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (*checkpoin
 		failure := status.GetManifestFailure()
 		switch {
 		case failure.GetAt().AsTime().After(first.GetManifestFailure().GetAt().AsTime()):
-			return nil, errs.New(errs.Conflict, "%s: write the manifest: %s", notYet, failure.GetError())
+			return nil, errs.New(errs.Conflict, "%s, because the cluster's state cannot be saved: %s", notYet, failure.GetError())
 		case time.Since(began) > manifestLimit:
-			return nil, errs.New(errs.Conflict, `%s, because no manifest names them: see "waypoint backup status"`, notYet)
+			return nil, errs.New(errs.Conflict, `%s, because the cluster's state has not reached the bucket since: `+
+				`see "waypoint backup status"`, notYet)
 		}
 		if err := pause.Wait(ctx); err != nil {
 			return nil, err

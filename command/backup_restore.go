@@ -225,7 +225,7 @@ func showBackup(env *cli.Env, c *checkpointpb.Checkpoint) {
 	}
 	for _, app := range c.GetApps() {
 		if !app.GetHasRecipe() {
-			fmt.Fprintf(w, "  %s has no recipe, and stays down until \"waypoint up\"\n", app.GetName())
+			fmt.Fprintf(w, "  %s cannot start without the project's files, and stays down until \"waypoint up\"\n", app.GetName())
 		}
 	}
 }

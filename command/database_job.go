@@ -79,7 +79,7 @@ func databaseRestoreCommand() *cli.Command {
 It never replaces a database. The new one has the settings of the old one, and passwords and
 backups of its own. For the apps to use it, run "waypoint database replace".
 
-Redis has only snapshots: -at goes to the newest backup before that time.
+Redis keeps no changes between its backups, so -at goes to the newest backup before that time.
 
 ` + databaseHelp,
 		Examples: `waypoint database restore -at="10:30" -as=db2

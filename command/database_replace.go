@@ -47,7 +47,7 @@ If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if work.GetWith() == "" {
 				return cli.Usagef(
-					`-with names the database that takes the place: make one with "waypoint database restore"`)
+					`-with names the database that takes the place: make one with "waypoint restore -at=TIME -as=COPY NAME"`)
 			}
 			if work.GetAs() != "" && !projectfile.ValidDatabaseName(work.GetAs()) {
 				return cli.Usagef("the name in -keep-as %s", projectfile.DatabaseNameRule)

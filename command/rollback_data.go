@@ -28,9 +28,9 @@ type dataRollback struct {
 
 func dataRollbackFlags(f *cli.Flags) *dataRollback {
 	r := &dataRollback{}
-	f.Bool(&r.isWanted, "data", "return the data too, and all apps, to the checkpoint from before the last update")
-	f.Bool(&r.lists, "list", "with -data: only list the checkpoints")
-	f.String(&r.id, "checkpoint", "", complete.PredictAnything, "with -data: return to the checkpoint with this `ID`")
+	f.Bool(&r.isWanted, "data", "return the data too, and all apps, to the backup from before the last update")
+	f.Bool(&r.lists, "list", "with -data: only list the backups to which it can return")
+	f.String(&r.id, "checkpoint", "", complete.PredictAnything, "with -data: return to the backup with this `ID`")
 	r.approval = cli.ApprovalFlag(f)
 	return r
 }
@@ -58,24 +58,25 @@ func (r *dataRollback) run(ctx context.Context, env *cli.Env, cc cli.Conn, opts 
 	case errs.Is(err, errs.Unimplemented):
 		return errs.New(errs.Unimplemented, `-data needs release 0.4 on all servers: see "waypoint operator upgrade check"`)
 	case err != nil:
-		return fmt.Errorf("list the checkpoints of workspace %s: %w", sel.Workspace, err)
+		return fmt.Errorf("list the backups of workspace %s: %w", sel.Workspace, err)
 	case r.lists:
-		const hint = `No checkpoints. Each "waypoint up" that changes a workspace with data takes one.`
+		const hint = `No backups from before updates. Each "waypoint up" that changes a workspace with data makes one.`
 		return opts.conn.Show(env, reply, output.TableOrHint(checkpointTable(env, reply), hint))
 	}
 	chosen := reply.Find(strings.ToUpper(r.id))
 	c := chosen.GetCheckpoint()
 	switch {
 	case chosen == nil:
-		return errs.New(errs.NotFound, `workspace %s has no checkpoint %s: see "waypoint rollback -data -list"`,
+		return errs.New(errs.NotFound, `workspace %s has no backup %s to which -data can return: `+
+			`see "waypoint backup list", and use "waypoint restore"`,
 			sel.Workspace, cmp.Or(r.id, "from before an update"))
 	case chosen.GetObstacle() != "":
-		return errs.New(errs.Conflict, `cannot return to checkpoint %s: %s; see "waypoint rollback -data -list" and `+
-			`"waypoint backup list"`, c.GetId(), chosen.GetObstacle())
+		return errs.New(errs.Conflict, `cannot return to backup %s: %s; choose another one from "waypoint backup list", `+
+			`and use "waypoint restore"`, c.GetId(), chosen.GetObstacle())
 	}
 	showRollback(env, chosen)
 	if r.id == "" && chosen != reply.GetRollbacks()[0] {
-		fmt.Fprintln(env.Stderr, `There are newer checkpoints: see "waypoint rollback -data -list".`)
+		fmt.Fprintln(env.Stderr, `There are newer backups: see "waypoint backup list".`)
 	}
 	warnOfChangedSecrets(ctx, env, cc, sel.Ref(), c.GetTakenAt().AsTime())
 	if err := r.approval.Confirm(env, "Roll back?"); err != nil {
@@ -148,5 +149,5 @@ func showRollback(env *cli.Env, r *checkpointpb.Rollback) {
 	if len(dropped) > 1 {
 		list("The data is not all of one instant", c.GetInexact())
 	}
-	fmt.Fprintln(w, "The present versions and data become a checkpoint, so you can undo this.")
+	fmt.Fprintln(w, "The present versions and data become a backup, so you can undo this.")
 }

@@ -235,7 +235,7 @@ func clusterCommands() cli.Table {
 		{Name: "operator keyring rotate", New: operator.KeyringRotateCommand},
 		{Name: "operator keyring export", New: operator.KeyringExportCommand},
 		{Name: "operator keyring import", New: operator.KeyringImportCommand},
-		group("", "operator snapshot", "Save, check and restore snapshots of the cluster",
+		group("", "operator snapshot", "Save, check and restore the cluster's state",
 			"waypoint operator snapshot save waypoint.snapshot"),
 		{Name: "operator snapshot save", New: operator.SnapshotSaveCommand},
 		{Name: "operator snapshot inspect", New: operator.SnapshotInspectCommand},

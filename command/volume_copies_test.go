@@ -199,7 +199,7 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 	w.Fails(cli.ExitUsage, "of 2026-03-01 09:00:00 UTC (3h ago), from before web/v12. This restarts web.", "volume", "restore", "-before=v12", "uploads")
 	w.Fails(cli.ExitUsage, "(1h ago), from before a restore.", "volume", "restore", "-before=restore", "uploads")
 	w.Fails(cli.ExitUsage, "use -before=cron/v2 or -before=web/v2", "volume", "restore", "-before=v2", "uploads")
-	w.Fails(cli.ExitFailure, `no snapshot from before "v13"`, "volume", "restore", "-before=v13", "uploads")
+	w.Fails(cli.ExitFailure, `no backup on the machines from before "v13"`, "volume", "restore", "-before=v13", "uploads")
 	w.Fails(cli.ExitUsage, "-before needs a version", "volume", "restore", "-before=", "uploads")
 	w.Fails(cli.ExitUsage, "cannot be combined", "volume", "restore", "-before=v12", "-host=b", "uploads")
 	w.Fails(cli.ExitFailure, `no volume "wiki"`, "volume", "restore", "-before=v12", "-auto-approve", "uploads", "wiki")
@@ -217,7 +217,7 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 	if !strings.HasPrefix(said, "Volume uploads goes back to its files of ") {
 		t.Errorf("an approved restore does not say what it drops: %q", said)
 	}
-	if code != cli.ExitFailure || !strings.Contains(said, "may not have the snapshot's files") {
+	if code != cli.ExitFailure || !strings.Contains(said, "may not have the backup's files") {
 		t.Errorf("a restore that has lost its writer exits with %d, and says %q", code, said)
 	}
 }
@@ -238,13 +238,13 @@ func TestABackupOfAVolumeWithCopiesIsRestoredOnItsWriter(t *testing.T) {
 	w.Fails(cli.ExitFailure, `use "waypoint volume move uploads -to=b"`, "volume", "restore", "-host=b", "uploads")
 	w.Fails(cli.ExitFailure, "a copy must take over first", "volume", "restore", "uploads")
 	w.Host = "a"
-	w.Fails(cli.ExitUsage, "its present files are kept as a snapshot", "volume", "restore", "uploads")
+	w.Fails(cli.ExitUsage, "its present files become a backup on the machines", "volume", "restore", "uploads")
 }
 
 func TestVolumeRemoveNeedsTheName(t *testing.T) {
 	w := answerCopies(t, "a", uploadsWith(nil))
 	w.Cluster.Answer(copiesService+"Remove", &copiespb.VolumeResponse{})
-	w.Fails(cli.ExitUsage, "(5 MiB), with all copies and snapshots. There is no terminal to confirm on: pass -confirm=uploads", "volume", "remove", "uploads")
+	w.Fails(cli.ExitUsage, "(5 MiB), with all copies and its backups on the machines. There is no terminal to confirm on: pass -confirm=uploads", "volume", "remove", "uploads")
 	w.Fails(cli.ExitFailure, "nothing was destroyed", "volume", "remove", "-confirm=cache", "uploads")
 	w.Fails(cli.ExitFailure, `run "docker volume rm shop_cache" on a`, "volume", "remove", "cache")
 	left := uploadsWith(func(v *copiespb.Volume) { v.Id = "L" })

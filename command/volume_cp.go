@@ -50,8 +50,8 @@ Files with the same name are overwritten while the apps run, unless they have th
 app has open for writing is refused. After a break, the same command continues where it has stopped. An upload to a
 volume with copies ends when a copy has it.
 
-With -replace, the files are uploaded first. Then the volume's apps stop, its present files are kept as in
-"waypoint volume restore", and the apps start with the new files.
+With -replace, the files are uploaded first. Then the volume's apps stop, its present files are kept, and the
+apps start with the new files. The command says how to get the earlier files back.
 
 ` + volumeFilesHelp,
 		Examples: `waypoint volume cp photo.jpg uploads:/2026/
@@ -117,7 +117,7 @@ func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err err
 	case downloads == t.uploads:
 		return cli.Usagef("exactly one argument must be VOLUME:PATH; write ./NAME for a local file with a colon")
 	case t.uploads && t.at != "":
-		return cli.Usagef("-at is for downloads: snapshots and backups cannot be changed")
+		return cli.Usagef("-at is for downloads: a backup cannot be changed")
 	case downloads && (t.replaces || owner != ""):
 		return cli.Usagef("-replace and -owner are for uploads")
 	case t.replaces && path.Clean(inVolume) != "/":

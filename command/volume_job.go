@@ -77,26 +77,26 @@ func volumeRestoreCommand() *cli.Command {
 	f.String(&host, "host", "", f.FromCluster(agentHostNames),
 		"move the volume to this `host`, as when its machine is lost")
 	f.String(&before, "before", "", f.FromCluster(snapshotNames),
-		"use the snapshot from before this `version`, or the last \"restore\" or \"takeover\", instead of a backup")
+		"use the backup on the machines from before this `version`, or before the last \"restore\" or \"takeover\"")
 	approve := cli.ApprovalFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Restore volumes from their backups or snapshots",
+		Synopsis: "Restore volumes from their backups",
 		Args:     "VOLUME...",
 		Help: `"waypoint restore VOLUME" does this too, and changes nothing if it fails.
 
 The backup is downloaded and verified first. Then the apps with the volume stop, its files are
 copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
-when you no longer need it. A volume with copies keeps its present files as a snapshot instead.
+when you no longer need it. The present files of a volume with copies become a backup on the machines instead.
 
 With -host, apps in a swarm follow a plain volume to that machine once all of their volumes are there; others need
 "waypoint up". The old machine keeps its files.
 
 ` + volumeJobHelp + `
 
-With -before, a volume with copies goes back within seconds to the snapshot from before a deployment, such as v12
-or web/v12. Its apps restart in their present versions. Its present files become a snapshot too, to which
--before=restore returns. "waypoint volume snapshots" lists the snapshots.`,
+With -before, a volume with copies goes back within seconds to its backup from before a deployment, such as v12
+or web/v12. Its apps restart in their present versions. Its present files become a backup too, to which
+-before=restore returns. "waypoint backup list" shows the backups.`,
 		Examples: `waypoint volume restore uploads
 			waypoint volume restore -at="2026-03-01 10:30" uploads
 			waypoint volume restore -host=n2 uploads

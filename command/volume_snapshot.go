@@ -173,7 +173,7 @@ func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error)
 	matches := snapshotsNamed(v, before)
 	if len(matches) == 0 {
 		return nil, errs.New(errs.NotFound,
-			`volume %s has no snapshot from before %q: see "waypoint volume snapshots %[1]s"`, v.GetName(), before)
+			`volume %s has no backup on the machines from before %q: see "waypoint backup list"`, v.GetName(), before)
 	}
 	newest := matches[0]
 	for _, other := range matches {
@@ -257,7 +257,7 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 	if err != nil {
 		return err
 	}
-	effect.WriteString(describeRestarts(apps) + "The present files are kept as a snapshot.")
+	effect.WriteString(describeRestarts(apps) + "The present files become a backup on the machines.")
 	if err := approve.ConfirmEffect(h.env, output.Escape(effect.String()), "Restore?"); err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 	for i, v := range restored {
 		if v.GetHandover().GetSnapshotId() != requests[i].GetSnapshotId() {
 			return errs.New(errs.Conflict, "volume %s has changed its writer during the restore, so it may not have "+
-				"the snapshot's files: check them, and repeat the command if needed", v.GetName())
+				"the backup's files: check them, and repeat the command if needed", v.GetName())
 		}
 	}
 	done := output.Linef(`Restored %s. To undo that, run "waypoint volume restore -before=%s %s".`,

@@ -128,7 +128,7 @@ func checkOrigin(o *op, db *databasepb.Database) error {
 	isAuthorized := restores || job.GetSpec().GetCheckpoint().GetRestore().GetFromBucket() // by checkMayRestore
 	if !isAuthorized && isOfFormerProject(o, ref.GetProject(), store) {
 		return errs.New(errs.PermissionDenied, "%q has the backups of a destroyed project: "+
-			`ask an admin to run "waypoint backup restore"`, store.Location())
+			`ask an admin to run %q`, store.Location(), o.Reworded("waypoint backup restore", "waypoint restore"))
 	}
 	fillsFork := restores || job != nil && o.ForkMadeBy(job.GetId()) != nil
 	isOfSource := fillsFork && place.Workspace == o.Fork(ref.GetProject(), ref.GetWorkspace()).GetFrom()

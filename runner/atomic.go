@@ -93,12 +93,12 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 		return err
 	}
 	o.attempt.update.checkpoint = c
-	err = o.Stage("copy checkpoint", "", func() (string, error) {
+	err = o.Stage("copy backup", "", func() (string, error) {
 		if err := tolerateUnsaved(ctx, o, data.AwaitDurable(ctx, o.data(), c)); err != nil {
 			return "", err
 		}
 		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_CHANGE)
-		return "a failure returns to checkpoint " + c.GetId(), err
+		return "a failure returns to backup " + c.GetId(), err
 	})
 	if err != nil {
 		return err

@@ -97,7 +97,7 @@ func obstaclesOf(d deployment, releaser string) (all []string) {
 	}
 	var ofProject []string
 	for _, v := range d.row.GetStorage().GetVolumes() {
-		add(!v.GetHasCopies(), "writes to the plain volume %s, which has no snapshots", v.GetName())
+		add(!v.GetHasCopies(), "writes to the plain volume %s, which cannot go back", v.GetName())
 		ofProject = append(ofProject, "volume "+v.GetName(), "volume "+v.GetSource())
 	}
 	for _, item := range d.row.GetStorage().GetShared() {

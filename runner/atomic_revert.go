@@ -84,7 +84,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 	u.retired.Clear()
 	c := left.GetCheckpoint()
 	if id := left.GetUpdate().GetCheckpointId(); id != c.GetId() {
-		return errs.New(errs.NotFound, "checkpoint %s no longer exists", id)
+		return errs.New(errs.NotFound, "backup %s no longer exists", id)
 	}
 	if left.GetUpdate().GetPhase() == updatepb.Phase_PHASE_REVERTING {
 		if err := revertData(ctx, o, c); err != nil {
@@ -197,7 +197,7 @@ func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoin
 				return "", fmt.Errorf("v%d of %s: %w", app.GetVersion(), app.GetName(), err)
 			}
 		}
-		return "the releases are those of checkpoint " + c.GetId(), nil
+		return "the releases are those of backup " + c.GetId(), nil
 	})
 	if err != nil || len(gone.GetApps()) == 0 {
 		return err

@@ -289,7 +289,7 @@ func TestWhatCannotGoBackIsRefusedBeforeAnythingStops(t *testing.T) {
 	j := newJournal(t, 15*time.Second)
 	j.plan.Volumes = []plugin.Volume{{Name: "uploads", Source: "shop_uploads"}}
 	j.plan.Shared = []string{"volume shop_uploads", "directory /srv/mail", "directory /run/dbus"}
-	const want = "app worker writes to the plain volume uploads, which has no snapshots; " +
+	const want = "app worker writes to the plain volume uploads, which cannot go back; " +
 		"app worker writes to the directory /srv/mail of its machine. "
 	if got := j.update(jobpb.State_STATE_FAILED, "").GetError(); !strings.Contains(got, want) {
 		t.Errorf("the error is %q", got)

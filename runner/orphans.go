@@ -99,7 +99,7 @@ func (o *orphans) warn() {
 	}
 	for _, name := range o.databases {
 		o.Printf("Warning: database %s is not in the project file, but it still runs. "+
-			"Checkpoints from the time when apps used it need it. "+
+			"Backups on the machines from the time when apps used it depend on it. "+
 			"To delete it with its data: waypoint database destroy %[1]s%s\n", name, workspaceFlag)
 	}
 }

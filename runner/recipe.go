@@ -37,7 +37,7 @@ func (s *deployStage) storeRecipe(
 		err = s.putRecipe(ctx, d.GetId(), req.Artifact, recorded)
 	}
 	if err != nil && !errs.Is(err, errs.Unimplemented) && ctx.Err() == nil {
-		s.Printf("Warning: the recipe of v%d is not stored, so a restore needs the project's files: %v\n",
+		s.Printf("Warning: the settings of v%d are not stored, so a restore needs the project's files: %v\n",
 			d.GetSequence(), err)
 	}
 }
@@ -85,8 +85,8 @@ func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 	}
 	for _, app := range c.GetApps() {
 		if !isListed[app.GetName()] {
-			failures = append(failures, errs.New(errs.NotFound, "v%d of %s has no recipe: deploy it from the project's "+
-				`files with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.Spec.GetWorkspace()))
+			failures = append(failures, errs.New(errs.NotFound, "v%d of %s cannot start without the project's files: "+
+				`deploy it with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.Spec.GetWorkspace()))
 		}
 	}
 	return opened, errors.Join(failures...)

@@ -55,7 +55,7 @@ func recipeArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact,
 		return artifact, nil
 	}
 	r := p.replay.recipes[p.app.Name]
-	err := p.Stage("recipe", p.app.Name, func() (_ string, err error) {
+	err := p.Stage("load version", p.app.Name, func() (_ string, err error) {
 		if err := checkRestored(p, r); err != nil {
 			return "", err
 		}

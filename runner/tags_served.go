@@ -46,7 +46,7 @@ func findServed(ctx context.Context, p appPipeline) (served servedApp, err error
 	list, err := recipeAPI(p.operation).List(ctx, &recipepb.ListRequest{})
 	served.oldServers = errs.Is(err, errs.Unimplemented)
 	if err != nil && !served.oldServers {
-		return served, fmt.Errorf("list the recipes: %w", err)
+		return served, fmt.Errorf("list the versions that serve: %w", err)
 	}
 	for _, r := range list.GetRecipes() {
 		if r.GetId() == d.GetId() && r.GetOrigin() != nil {

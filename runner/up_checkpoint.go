@@ -66,7 +66,7 @@ func beforeChange(ctx context.Context, p *pipeline) {
 			}
 			p.checkpoint.taken = answer.GetCheckpoint()
 			p.checkpoint.lastGoodID = findLastGood(ctx, p, answer.GetCheckpoint())
-			return "checkpoint " + answer.GetCheckpoint().GetId(), nil
+			return "backup " + answer.GetCheckpoint().GetId(), nil
 		})
 	})
 }

@@ -25,7 +25,7 @@ func (d *Damage) Describe() string {
 	return "cannot read " + d.DescribeFiles()
 }
 
-// DescribeFiles lists the files: `"a", "b" and 3 more`, or `"a" in a snapshot`.
+// DescribeFiles lists the files: `"a", "b" and 3 more`, or `"a" in a backup`.
 func (d *Damage) DescribeFiles() string {
 	var names []string
 	for _, file := range d.GetFiles() {
@@ -36,7 +36,7 @@ func (d *Damage) DescribeFiles() string {
 		text += fmt.Sprintf(" and %d more", d.GetMore())
 	}
 	if d.GetOnlySnapshots() {
-		text += " in a snapshot"
+		text += " in a backup"
 	}
 	return text
 }

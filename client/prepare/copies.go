@@ -15,7 +15,7 @@ import (
 // CopiesOf returns the copies of a volume. It refuses a plain volume.
 func CopiesOf(v *volumepb.Volume) (*copiespb.Volume, error) {
 	if v.GetCopies() == nil {
-		return nil, errs.New(errs.Conflict, `volume %s is a plain volume, which has no copies and no snapshots: `+
+		return nil, errs.New(errs.Conflict, `volume %s is a plain volume, which has no copies, and no backups on the machines: `+
 			`add volume %[1]q { copies = 3 } to the project file, and run "waypoint up"`, v.GetVolume().GetName())
 	}
 	return v.GetCopies(), nil
@@ -103,7 +103,7 @@ func VolumeNotes(v *volumepb.Volume, now time.Time) string {
 	if evictions := v.GetCopies().GetEvictions(); len(evictions) > 0 {
 		last := evictions[len(evictions)-1]
 		if at := last.GetEvictedAt().AsTime(); now.Sub(at) < evictionNoteTime {
-			notes = append(notes, fmt.Sprintf("Old snapshots were deleted at %s, because the store on %s was filling up.",
+			notes = append(notes, fmt.Sprintf("Old backups on the machines were deleted at %s, because the store on %s was filling up.",
 				LocalTime(at, now), last.GetMachine()))
 		}
 	}

@@ -184,7 +184,7 @@ func DescribeRestore(v *volumepb.Volume, host string, until *timestamppb.Timesta
 			name, host, from, oldHost)
 	case v.GetCopies() != nil:
 		effect = fmt.Sprintf("Volume %s gets the files of %s. "+
-			"Its apps stop meanwhile, and its present files are kept as a snapshot.", name, from)
+			"Its apps stop meanwhile, and its present files become a backup on the machines.", name, from)
 	default:
 		effect = fmt.Sprintf("Volume %s on %s gets the files of %s. "+
 			"Its apps stop meanwhile, and its present files are kept in another volume.", name, host, from)

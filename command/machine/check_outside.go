@@ -81,7 +81,7 @@ func checkBucket(status *checkpointpb.StatusResponse) (notes []*machinepb.Findin
 
 // checkSnapshots returns a note unless a server has handed a snapshot to its archive command.
 func checkSnapshots(members []*clusterpb.Member) *machinepb.Finding {
-	text := "no server saves snapshots of the cluster's state"
+	text := "no server saves the cluster's state"
 	remedy := `run "waypoint backup setup s3://BUCKET/PATH"`
 	for _, m := range members {
 		archives := m.GetArchives()
@@ -90,10 +90,10 @@ func checkSnapshots(members []*clusterpb.Member) *machinepb.Finding {
 		}
 	}
 	if slices.ContainsFunc(members, func(m *clusterpb.Member) bool { return m.GetArchives().GetHasCommand() }) {
-		text = "no archive command has copied the newest snapshot of the cluster's state"
+		text = "no archive command has copied the newest backup of the cluster's state"
 		remedy = `see "waypoint operator members"`
 	} else if slices.ContainsFunc(members, func(m *clusterpb.Member) bool { return m.GetArchives() != nil }) {
-		text = "the snapshots of the cluster's state stay on its machines"
+		text = "the backups of the cluster's state stay on its machines"
 		remedy = "set archive_command in /etc/waypoint/server.hcl to a command that copies them elsewhere"
 	}
 	return &machinepb.Finding{Effect: machinepb.Finding_EFFECT_NOTE, Kind: check.NoOutsideBackup, Text: text, Remedy: remedy}

@@ -96,7 +96,7 @@ func TestCheckShowsNotesBesideAGoodResult(t *testing.T) {
 	}
 	c.Prints(allFine+`
 About the whole cluster:
-    note   the snapshots of the cluster's state stay on its machines
+    note   the backups of the cluster's state stay on its machines
            Remedy: set archive_command in /etc/waypoint/server.hcl to a command that copies them
            elsewhere
 

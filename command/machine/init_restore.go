@@ -29,7 +29,7 @@ func newRestoreFlags(f *cli.Flags) *restoreFlags {
 		"with -restore: make a copy beside the living cluster, which only reads the bucket and reaches nothing outside")
 	f.Bool(&r.Newest, "newest", "with -restore: give databases their newest changes, even if the site's files are older")
 	f.String(&r.Manifest, "manifest", "", complete.PredictAnything,
-		"with -restore: `ID` of the manifest that names the saved state; default: the newest")
+		"with -restore: `ID` of the backup of the cluster's state; default: the newest")
 	f.List(&r.Skip, "skip", complete.PredictAnything,
 		"with -restore: leave this `project` or project/workspace for later; may be repeated")
 	return r
@@ -139,7 +139,7 @@ func (r *restoreFlags) planRest(ctx context.Context, s *setup.Setup, bucket *res
 	}
 	if !bucket.Has(settings.GetEarlierFolders()) {
 		return errs.New(errs.Conflict, "the machines run a cluster that was not restored from this recovery file: "+
-			`use empty machines, or bring back single workspaces with "waypoint backup restore"`)
+			`use empty machines, or bring back single workspaces with "waypoint restore"`)
 	}
 	s.Plan.Steps = append(s.Plan.Steps, "restore the sites that are not back yet")
 	return r.checkSame(settings.GetRestore())
@@ -154,7 +154,7 @@ func (r *restoreFlags) checkSame(begun *bucketpb.Restore) error {
 	case !begun.GetTrial() && r.Trial:
 		return errs.New(errs.Conflict, "the machines run the real cluster: use empty machines for a trial")
 	case r.Manifest != "" && r.Manifest != begun.GetManifestId():
-		return errs.New(errs.Conflict, "the machines were restored from the manifest %s: "+
+		return errs.New(errs.Conflict, "the machines were restored from backup %s of the cluster's state: "+
 			"leave out -manifest to go on with it, or use empty machines", begun.GetManifestId())
 	}
 	return nil

@@ -23,7 +23,7 @@ import (
 // describeRestore adds the steps and notes of a restore to a plan.
 func describeRestore(plan *setup.Plan, r *bucketpb.Restore) {
 	plan.Steps = append(plan.Steps,
-		fmt.Sprintf("restore the state of %s, from the manifest %s", withAge(r.GetStateAt()), r.GetManifestId()))
+		fmt.Sprintf("restore the state of %s, from its backup %s", withAge(r.GetStateAt()), r.GetManifestId()))
 	for _, site := range r.GetSites() {
 		if site.GetProblem() != "" {
 			plan.Notes = append(plan.Notes, fmt.Sprintf("%s stays down, because %s.", site.Name(), site.GetProblem()))

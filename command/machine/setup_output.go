@@ -148,7 +148,7 @@ func showResult(w io.Writer, result *setup.Result) {
 			strings.Join(names, ", "), amount.Count(len(result.Nodes), "server"))
 	}
 	if result.Keyring != "" {
-		paragraph("No snapshot can be restored without the root keyring. Keep a copy of it in a safe place:")
+		paragraph("The cluster's state cannot be restored without the root keyring. Keep a copy of that in a safe place:")
 		fmt.Fprintf(w, "\n  %s\n", result.Keyring)
 	}
 	if !result.Reachable {

@@ -186,7 +186,8 @@ func (tx *Tx) LeftOut(c *checkpointpb.Checkpoint) (list []string) {
 		switch plugin := tx.Deployment(app.GetDeploymentId()).GetPlugin(); {
 		case app.GetHasRecipe():
 		case plugin == "docker":
-			list = append(list, fmt.Sprintf(`app %s (it has no recipe until the next "waypoint up")`, app.GetName()))
+			reason := tx.Reworded("it has no recipe", "it cannot start without the project's files")
+			list = append(list, fmt.Sprintf(`app %s (%s until the next "waypoint up")`, app.GetName(), reason))
 		default:
 			list = append(list, fmt.Sprintf("app %s (it does not run in Docker)", app.GetName()))
 		}
@@ -312,11 +313,11 @@ func (tx *Tx) ManifestProblem(now time.Time) string {
 	}
 	written := tx.Bucket().GetManifests()
 	if failure := written.UnresolvedFailure(); failure != nil {
-		return "the manifest cannot be written: " + failure.GetError()
+		return "the cluster's state cannot be saved: " + failure.GetError()
 	}
 	status := &backuppb.Status{Since: tx.backupsBegan(), BackedUpAt: written.GetBackedUpAt()}
 	if alarm := backup.Check(status, backup.DefaultEvery, now); alarm.BackupLate {
-		return "the manifest is late: " + alarm.Message
+		return "the backup of the cluster's state is late: " + alarm.Message
 	}
 	return ""
 }

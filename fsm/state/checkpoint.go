@@ -106,9 +106,10 @@ func CheckSnapshots(tx *Tx, c *checkpointpb.Checkpoint) error {
 		switch {
 		case volume.GetId() == "":
 		case v == nil || v.GetRemoved():
-			return errs.New(errs.Conflict, "volume %s was removed after the checkpoint", volume.GetName())
+			return errs.New(errs.Conflict, "volume %s was removed after the %s", volume.GetName(), tx.Reworded("checkpoint", "backup"))
 		case !tx.HasSnapshotOf(volume):
-			return errs.New(errs.Conflict, "volume %s no longer has its snapshot of the checkpoint", volume.GetName())
+			lost := tx.Reworded("its snapshot of the checkpoint", "its files of that time on the machines")
+			return errs.New(errs.Conflict, "volume %s no longer has %s", volume.GetName(), lost)
 		}
 	}
 	return nil

@@ -212,8 +212,9 @@ func (tx *Tx) describe(ref WorkspaceRef, condition Condition, action Action) *Ob
 		return tx.describeUpdate(ref, action)
 	case InTest:
 		if tx.IsTest(ref.Project, ref.Workspace) {
+			restore := tx.Reworded("waypoint backup restore", "waypoint restore")
 			return &Obstacle{Reason: "workspace " + ref.Workspace + " tests a backup or an update, and is removed afterward: " +
-				`for a copy that stays, use "waypoint backup restore -as=NAME" or "waypoint workspace fork"`}
+				`for a copy that stays, use "` + restore + ` -as=NAME" or "waypoint workspace fork"`}
 		}
 	case InTrial:
 		return tx.describeTrial(ref)

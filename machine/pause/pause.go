@@ -179,7 +179,7 @@ func (p *Pause) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-var errTooLong = fmt.Errorf("the checkpoint took longer than %s", Limit)
+var errTooLong = fmt.Errorf("the pause for the backup took longer than %s", Limit)
 
 // apps lists the containers of the workspace's apps, also those that do not run.
 func (p *Pause) apps(ctx context.Context) (apps []container.Summary, err error) {

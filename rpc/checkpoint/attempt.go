@@ -205,7 +205,7 @@ func (a *attempt) checkMachines() {
 		}
 	}
 	for _, v := range a.volumes {
-		a.require(v.GetWriter(), "the snapshot of volume "+v.GetName()+" was taken later")
+		a.require(v.GetWriter(), "the files of volume "+v.GetName()+" were saved later")
 	}
 }
 
@@ -247,7 +247,7 @@ func (a *attempt) checkReleases(now *state.Tx) {
 	c := a.command.GetCheckpoint()
 	apps := now.DraftCheckpoint(c.GetProject(), c.GetWorkspace()).GetApps()
 	if !slices.EqualFunc(apps, c.GetApps(), func(x, y *checkpointpb.App) bool { return proto.Equal(x, y) }) {
-		a.note("an app was released or destroyed during the checkpoint")
+		a.note("an app was released or destroyed during the backup")
 		a.isVoid = true
 	}
 }
@@ -264,7 +264,7 @@ func (a *attempt) record(ctx context.Context) error {
 	}
 	for _, m := range writers {
 		if err := m.finish(); err != nil {
-			return errs.New(errs.Conflict, "machine %s has not kept the snapshots of the checkpoint: %v", m.name, err)
+			return errs.New(errs.Conflict, "machine %s has not kept the files of the backup: %v", m.name, err)
 		}
 	}
 	return nil

@@ -91,7 +91,7 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 		case tx.Checkpoint(id) != nil: // The last attempt has recorded it, or another server before the call was repeated.
 			return s.awaitSnapshots(ctx, tx.Checkpoint(id).WithoutSecrets(), check)
 		case number > maxAttempts:
-			return nil, errs.New(errs.Conflict, "the job's checkpoint has been replaced by a newer one")
+			return nil, errs.New(errs.Conflict, "the job's backup has been replaced by a newer one")
 		}
 		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts, check: check}
 		a.command = &commandpb.CheckpointRecord{
@@ -140,7 +140,7 @@ func (s *Service) awaitSnapshot(ctx context.Context, volume *checkpointpb.Volume
 		}
 		if snapshot == nil || changes.Wait(ctx) != nil {
 			return errs.New(errs.Conflict,
-				`the writer of volume %s has not taken its snapshot: see "waypoint volume list"`, volume.GetName())
+				`the writer of volume %s has not saved its files: see "waypoint volume list"`, volume.GetName())
 		}
 	}
 	return nil

@@ -160,7 +160,7 @@ func TestACheckpointSaysWhyItIsNotOfOneInstant(t *testing.T) {
 		"an app crashes":       {nil, 9, maxAttempts, duringPause, "on machine b: an instance has started"},
 		"a bystander is away":  {failures{"c": codes.Unavailable}, 0, 1, duringPause, ""},
 		"the app is away":      {failures{"b": codes.Unavailable}, 0, maxAttempts, duringPause, "app web was not paused on machine b"},
-		"the writer is of 0.3": {failures{"a": codes.Unimplemented}, 0, 1, throughRaft, "volume rows was taken later on machine a"},
+		"the writer is of 0.3": {failures{"a": codes.Unimplemented}, 0, 1, throughRaft, "volume rows were saved later on machine a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

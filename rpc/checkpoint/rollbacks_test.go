@@ -44,7 +44,7 @@ func TestARollbackTellsTheKindsOfDataApart(t *testing.T) {
 	present.Databases = []*checkpointpb.Database{{Name: "log"}}
 	r := history.Compare(tx, tx.Checkpoint("C"), present, time.Now())
 	const want = `["files" "rows"] ["index"] ["volume theme, which is newer than the backup" ` +
-		`"database log, which is newer than the backup"] "volume rows no longer has its snapshot of the checkpoint"`
+		`"database log, which is newer than the backup"] "volume rows no longer has its files of that time on the machines"`
 	if got := fmt.Sprintf("%q %q %q %q", r.GetVolumes(), r.GetNewerVolumes(), r.GetStays(), r.GetObstacle()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

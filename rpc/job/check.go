@@ -86,7 +86,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 		return errs.New(errs.PermissionDenied, "a job may only submit jobs that destroy deployments")
 	}
 	if spec.Reverts() {
-		return errs.New(errs.Invalid, `only the cluster makes jobs that revert an update: use "waypoint rollback -data"`)
+		return errs.New(errs.Invalid, `only the cluster makes jobs that revert an update: use "waypoint restore"`)
 	}
 	if spec.GetAtomic() && op != jobpb.Operation_OPERATION_UP {
 		return errs.New(errs.Invalid, `a job %q cannot be atomic: use "up"`, spec.Verb())
@@ -278,7 +278,7 @@ func checkFiles(spec *jobpb.Spec) error {
 	case spec.GetApp() != "" || spec.GetFork() != nil || !filepath.IsLocal("./"+work.GetPath()):
 		return errs.New(errs.Invalid, "a job %q needs a path inside its volume, and no app or fork", spec.Verb())
 	case work.Writes() && spec.GetBackupAt() != nil && work.GetRestore() == nil:
-		return errs.New(errs.Invalid, "snapshots and backups cannot be changed: leave out the time")
+		return errs.New(errs.Invalid, "a backup cannot be changed: leave out the time")
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (s *Service) Put(ctx context.Context, req *recipepb.PutRequest) (*recipepb.
 	row.Origin = given.GetOrigin()
 	row.Sealed, err = s.cfg.Keyring.Seal(req.GetContent(), aad, call.From(ctx).RequestID)
 	if err != nil {
-		return nil, fmt.Errorf("encrypt the recipe: %w", err)
+		return nil, fmt.Errorf("encrypt the settings of the version: %w", err)
 	}
 	put := &commandpb.RecipePut{Id: given.GetId(), Fence: req.GetFence(), Recipe: row}
 	_, err = s.cfg.State.Write(ctx, &commandpb.Command_RecipePut{RecipePut: put})
@@ -159,16 +159,16 @@ func (s *Service) Open(ctx context.Context, req *recipepb.OpenRequest) (*recipep
 	}
 	row := tx.Recipe(req.GetId())
 	if row == nil {
-		return nil, errs.New(errs.NotFound, "deployment %s has no recipe", req.GetId())
+		return nil, errs.New(errs.NotFound, "the settings of deployment %s are not stored", req.GetId())
 	}
 	// The content can have secrets of the whole project that no instance gets, such as the login to a registry.
 	if job.GetLimited() && !row.GetLimited() && tx.Runner(job.GetRunnerId()).GetLocal() {
-		return nil, errs.New(errs.PermissionDenied, "a token that is limited to workspaces cannot read the recipes of "+
-			"other tokens on its own computer: add -remote")
+		return nil, errs.New(errs.PermissionDenied, "a token that is limited to workspaces cannot read the versions that "+
+			"other tokens have deployed on its own computer: add -remote")
 	}
 	content, err := s.cfg.Keyring.Open(row.GetSealed(), state.RecipeAAD(row.GetId()))
 	if err != nil {
-		return nil, fmt.Errorf("decrypt the recipe: %w", err)
+		return nil, fmt.Errorf("decrypt the settings of the version: %w", err)
 	}
 	return &recipepb.OpenResponse{Content: content}, nil
 }

@@ -103,10 +103,10 @@ func (j Job) finishBackup(ctx context.Context, c *checkpointpb.Checkpoint, reque
 	for _, text := range answer.GetLeftOut() {
 		j.Printf("left out: %s\n", text)
 	}
-	kind := "checkpoint"
+	kind := "backup"
 	isNeeded := func(name string) bool { return !c.Database(name).GetRecord().IsFormer() }
 	if slices.ContainsFunc(request.GetFailedDatabases(), isNeeded) || len(request.GetFailedVolumes()) > 0 {
-		kind = "only a part of checkpoint"
+		kind = "only a part of backup"
 	}
 	return fmt.Sprintf("%s %s of %s, with %s",
 		kind, cmp.Or(c.GetOriginal().GetId(), c.GetId()), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil

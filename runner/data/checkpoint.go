@@ -18,7 +18,7 @@ import (
 
 const (
 	// CheckpointStage is the name of the stage in which a job takes a checkpoint.
-	CheckpointStage = "take checkpoint"
+	CheckpointStage = "take backup"
 
 	// failoverLimit is how long a checkpoint waits for a volume to get a writer, or for a database to get a primary.
 	failoverLimit = time.Minute
@@ -72,7 +72,7 @@ func AwaitDurable(ctx context.Context, j Job, c *checkpointpb.Checkpoint) error 
 func ListRecipes(ctx context.Context, j *job.Job, c *checkpointpb.Checkpoint) ([]*recipepb.Recipe, error) {
 	answer, err := recipepb.NewRecipeServiceClient(j.Conn).List(ctx, &recipepb.ListRequest{CheckpointId: c.GetId()})
 	if err != nil {
-		return nil, fmt.Errorf("list the recipes: %w", err)
+		return nil, fmt.Errorf("list the versions of the backup: %w", err)
 	}
 	return answer.GetRecipes(), nil
 }
@@ -81,7 +81,7 @@ func ListRecipes(ctx context.Context, j *job.Job, c *checkpointpb.Checkpoint) ([
 func OpenRecipe(ctx context.Context, j *job.Job, row *recipepb.Recipe) (recipe.Opened, error) {
 	answer, err := recipepb.NewRecipeServiceClient(j.Conn).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
 	if err != nil {
-		return recipe.Opened{}, fmt.Errorf("get the recipe: %w", err)
+		return recipe.Opened{}, fmt.Errorf("get the settings of the version: %w", err)
 	}
 	content, err := recipe.Decode(answer.GetContent())
 	j.Log.Hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)

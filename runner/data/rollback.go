@@ -21,20 +21,20 @@ func FindRollback(ctx context.Context, j Job) (*checkpointpb.Checkpoint, error) 
 	request := &checkpointpb.ListRollbacksRequest{Project: j.Spec.GetProject(), Workspace: j.Spec.GetWorkspace()}
 	answer, err := checkpointpb.NewCheckpointServiceClient(j.Conn).ListRollbacks(ctx, request)
 	if err != nil {
-		return nil, fmt.Errorf("list the checkpoints: %w", err)
+		return nil, fmt.Errorf("list the backups: %w", err)
 	}
 	id := j.Spec.GetCheckpoint().GetId()
 	rollback := answer.Find(id)
 	switch {
 	case rollback == nil:
-		return nil, errs.New(errs.NotFound, `checkpoint %s no longer exists: see "waypoint rollback -data -list"`, id)
+		return nil, errs.New(errs.NotFound, `backup %s no longer exists: see "waypoint backup list"`, id)
 	case rollback.GetObstacle() != "":
-		return nil, errs.New(errs.Conflict, `%s: see "waypoint rollback -data -list"`, rollback.GetObstacle())
+		return nil, errs.New(errs.Conflict, `%s: see "waypoint backup list"`, rollback.GetObstacle())
 	case len(rollback.GetDatabases()) == 0:
 		return rollback.GetCheckpoint(), nil
 	}
 	if err := Databases(j).Archives().CheckReversible(ctx); err != nil {
-		return nil, fmt.Errorf(`the rollback could not be undone: %w; or use "waypoint database restore"`, err)
+		return nil, fmt.Errorf(`the rollback could not be undone: %w; or go back all the same with "waypoint restore -force"`, err)
 	}
 	return rollback.GetCheckpoint(), nil
 }

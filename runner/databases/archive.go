@@ -102,7 +102,7 @@ func (a Archives) Archive(ctx context.Context, taken *checkpointpb.Database) (st
 	}
 	primary := status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
 	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !isUnbroken(record.GetBackups(), status) {
-		return "", errs.New(errs.Conflict, "no backup of its present primary leads to the checkpoint yet: try again")
+		return "", errs.New(errs.Conflict, "the backups of its present primary do not reach up to this moment yet: try again")
 	}
 	t := &target{Job: a.job, db: record}
 	if err := a.flush(ctx, status); err != nil {

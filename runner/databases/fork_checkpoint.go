@@ -43,7 +43,7 @@ func (j *Job) ForkForCheckpoint(ctx context.Context, from *workspacepb.Source) (
 		message, err := t.finishCopy(ctx)
 		return nil, message, err
 	}
-	return c, "its newest changes follow after the checkpoint", nil
+	return c, "its newest changes follow once the apps have paused", nil
 }
 
 // fill lets the source keep its changes from now on, and copies its files.

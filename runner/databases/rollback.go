@@ -74,18 +74,18 @@ func (r Rollback) Install(ctx context.Context) (string, error) {
 	case err != nil:
 	case r.isInstalled(present.db):
 	case r.isUnchanged(ctx, present):
-		return "nothing was written since the checkpoint", nil
+		return "nothing was written since the backup", nil
 	default:
 		present, err = r.replace(ctx, present)
 	}
 	if err != nil || r.undoesUpdate() {
-		return "back at the checkpoint", err
+		return "back at the earlier state", err
 	}
 	former, err := r.Job.findByID(ctx, present.db.GetRename().GetPartnerId())
 	if former == nil {
-		return "back at the checkpoint", err
+		return "back at the earlier state", err
 	}
-	return "back at the checkpoint; its later data " + keptIn(former), nil
+	return "back at the earlier state; its later data " + keptIn(former), nil
 }
 
 // Discard destroys the other databases that the update has made, and the one that a failed update has written to. In

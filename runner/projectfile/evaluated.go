@@ -13,7 +13,7 @@ import (
 // CheckPath refuses all paths outside of it.
 func Evaluated(name, workspace, dir string, format deploymentpb.FileFormat) *Project {
 	evaluator := eval.New(dir, nil)
-	evaluator.Confine(dir, func(what string) error { return errs.New(errs.PermissionDenied, "a recipe names %s", what) })
+	evaluator.Confine(dir, func(what string) error { return errs.New(errs.PermissionDenied, "a stored version names %s", what) })
 	return &Project{
 		Dir:       dir,
 		Name:      name,
@@ -35,7 +35,7 @@ func (u *Use) decodeEvaluated(target any) error {
 	decoder := json.NewDecoder(bytes.NewReader(u.evaluated))
 	decoder.DisallowUnknownFields() // The app must not start without a setting of a newer release.
 	if err := decoder.Decode(target); err != nil {
-		return errs.New(errs.Invalid, "decode the recipe's deploy block: %w; a newer runner may be needed", err)
+		return errs.New(errs.Invalid, "decode the deploy block of the stored version: %w; a newer runner may be needed", err)
 	}
 	return u.applyRestriction(target)
 }

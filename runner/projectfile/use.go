@@ -132,7 +132,7 @@ func checkReferences(expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostic
 // Position returns the position of the block in the file, for messages.
 func (u *Use) Position() string {
 	if u.isEvaluated() {
-		return "the recipe"
+		return "the stored version"
 	}
 	return hclfile.PositionOf(u.Range, u.dir).String()
 }

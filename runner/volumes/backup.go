@@ -81,7 +81,7 @@ func (j *openJob) explainAbsence(ctx context.Context) error {
 	}
 	records := []*volumepb.Volume{{Project: j.Spec.GetProject(), Volume: recorded}}
 	_ = Observe(ctx, j.api(), j.Host, records) // The error below says more.
-	return errs.New(errs.NotFound, "the Docker engine on %s has lost volume %s: run \"waypoint volume restore %s\"",
+	return errs.New(errs.NotFound, "the Docker engine on %s has lost volume %s: run \"waypoint restore %s\"",
 		recorded.GetHost(), recorded.GetSource(), recorded.GetName())
 }
 
@@ -99,7 +99,7 @@ func (j *openJob) backupTo(
 	isFirstBackup := j.backups.GetStatus().GetBackedUpAt() == nil
 	if isFirstBackup && len(snapshots) > 0 {
 		newest := snapshots[len(snapshots)-1].Time.UTC().Format(time.RFC3339)
-		j.printf("%s has %s already; to get the newest of them: waypoint volume restore -at=%s %s\n",
+		j.printf("%s has %s already; to get the newest of them: waypoint restore -at=%s %s\n",
 			place, amount.Count(len(snapshots), "backup"), newest, j.Spec.GetVolume())
 	}
 

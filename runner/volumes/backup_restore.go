@@ -136,7 +136,7 @@ func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) 
 		return "", errs.New(errs.Conflict, "volume %s has become a plain volume: repeat the command", name)
 	}
 	if present.GetHasCopies() {
-		message += fmt.Sprintf(`; "waypoint volume restore -before=restore %s" returns to its earlier files`, name)
+		message += fmt.Sprintf(`; "waypoint restore -before=restore %s" returns to its earlier files`, name)
 		// The snapshot has the ID of the restore, so that a repeated job takes no other one of half-replaced files.
 		return message, r.replaceFiles(ctx, spare, present, r.Work.GetRestore().GetId())
 	}

@@ -369,17 +369,17 @@ func (c *Copies) takeSnapshot(
 	snapshot.Id = cmp.Or(snapshot.GetId(), ids.New())
 	req := &copiespb.TakeSnapshotRequest{Fence: c.Fence, Id: id, Snapshot: snapshot}
 	if _, err := c.API.TakeSnapshot(ctx, req); err != nil {
-		return nil, fmt.Errorf("take a snapshot of a volume: %w", err)
+		return nil, fmt.Errorf("save the present files of a volume: %w", err)
 	}
 	return c.await(ctx, id, limit, func(v *copiespb.Volume) (string, error) {
 		isOwn := func(s *copiespb.Snapshot) bool { return s.GetId() == snapshot.GetId() }
 		at := slices.IndexFunc(v.GetSnapshots(), isOwn)
 		switch {
 		case at < 0:
-			return "", errs.New(errs.Conflict, "volume %s has changed its writer during a snapshot: try again",
+			return "", errs.New(errs.Conflict, "volume %s has changed its writer while its files were being saved: try again",
 				v.GetName())
 		case v.GetSnapshots()[at].GetRound() == nil:
-			return v.GetWriter() + " to take a snapshot", nil
+			return v.GetWriter() + " to save the present files", nil
 		}
 		return "", nil
 	})

@@ -179,7 +179,7 @@ func (u *Upload) Install(ctx context.Context) (string, error) {
 	u.replacement.dropsStaged = true
 	kept := "the Docker volume " + u.replacement.files.Before + " on " + j.volume.Host
 	if j.hasCopies() {
-		kept = fmt.Sprintf(`a snapshot: "waypoint volume restore -before=restore %s" returns to it`, j.Spec.GetVolume())
+		kept = fmt.Sprintf(`a backup on the machines: "waypoint restore -before=restore %s" returns to it`, j.Spec.GetVolume())
 	}
 	j.printf("The earlier files are in %s.\n", kept)
 	return "on " + j.Host, nil

@@ -58,7 +58,7 @@ func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 	newestBackup := v.GetBackups().GetStatus().GetBackedUpAt()
 	s.TriesBackups = newestBackup != nil && newestBackup.AsTime().After(s.Snapshot.GetCreatedAt().AsTime())
 	if s.Snapshot == nil && !s.TriesBackups {
-		return s, errs.New(errs.NotFound, "volume %s has no snapshot and no backup until %s: "+
+		return s, errs.New(errs.NotFound, "volume %s has no backup until %s: "+
 			"choose a later time, or leave out -at", s.Name(), TimeText(at))
 	}
 	return s, nil
@@ -105,10 +105,10 @@ func (j Fork) BySnapshot(ctx context.Context, s Source) (string, error) {
 		holding := v.Holder(v.GetWriter()).GetHolding()
 		switch {
 		case holding.GetBroken():
-			return "", errs.New(errs.Conflict, "%s cannot make the snapshot: %s; try again",
+			return "", errs.New(errs.Conflict, "%s cannot copy the files: %s; try again",
 				v.GetWriter(), holding.GetProblem())
 		case holding.GetFilledPass() == 0:
-			return v.GetWriter() + " to take a snapshot", nil
+			return v.GetWriter() + " to copy the files", nil
 		}
 		return "", nil
 	})
@@ -132,7 +132,7 @@ func (j Fork) beginFork(ctx context.Context, s Source) error {
 
 func describeSnapshot(s *copiespb.Snapshot) string {
 	if s == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
-		return "a snapshot of its present files"
+		return "its present files"
 	}
 	occasion := "a restore"
 	switch s.GetKind() {
@@ -146,7 +146,7 @@ func describeSnapshot(s *copiespb.Snapshot) string {
 	case copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_REQUEST:
 		return "the backup of " + TimeText(s.GetCreatedAt().AsTime())
 	}
-	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
+	return fmt.Sprintf("the backup of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
 }
 
 // Here copies the job's volume, or one of its backups, in the engine of this machine.

@@ -78,7 +78,7 @@ func allowedSnapshots(ctx context.Context, repo *restic.Repository, only string)
 	}
 	snapshots = slices.DeleteFunc(snapshots, func(s restic.Snapshot) bool { return s.ID != only })
 	if len(snapshots) == 0 {
-		return nil, errs.New(errs.NotFound, "restic's snapshot %s is missing: choose an earlier backup with -at", only)
+		return nil, errs.New(errs.NotFound, "the repository lacks the files of that backup (%s in restic): choose an earlier backup with -at", only)
 	}
 	return snapshots, nil
 }
@@ -126,7 +126,7 @@ func (r *Restore) Install(ctx context.Context) (string, error) {
 	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
 	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, TimeText(r.backup.Time), age)
 	if j.hasCopies() {
-		return message + "; its earlier files are in the snapshot " + snapshotID, nil
+		return message + "; its earlier files are in backup " + snapshotID, nil
 	}
 	if j.volume.Exists {
 		message += "; its earlier files are in the Docker volume " + r.replacement.files.Before

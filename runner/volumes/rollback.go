@@ -25,8 +25,8 @@ func hasSnapshot(v *copiespb.Volume, id string) bool {
 }
 
 func errSnapshotLost(volume string) error {
-	return errs.New(errs.NotFound, `volume %s no longer has its snapshot of the checkpoint: `+
-		`see "waypoint volume snapshots %[1]s"`, volume)
+	return errs.New(errs.NotFound, `the machines no longer have the files of volume %s from that backup: `+
+		`see "waypoint backup list"`, volume)
 }
 
 // AwaitCopied waits until each machine that could take a volume over has its snapshot of a checkpoint, which must be
@@ -45,7 +45,7 @@ func (c *Copies) AwaitCopied(ctx context.Context, checkpoint *checkpointpb.Check
 			case !hasSnapshot(v, volume.GetSnapshotId()):
 				return "", errSnapshotLost(v.GetName())
 			case v.Holder(v.GetWriter()).GetHolding().GetCopiedCheckpoint() != volume.GetSnapshotId():
-				return v.GetWriter() + " to report that the copies have the checkpoint (release 0.3 never does)", nil
+				return v.GetWriter() + " to report that the copies have the backup (release 0.3 never does)", nil
 			}
 			return "", nil
 		})
@@ -111,10 +111,10 @@ func PlanNewer(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoi
 		switch {
 		case checkpoint.Volume(v.GetName()) != nil:
 		case v.InitialSnapshot() == nil:
-			fmt.Fprintf(c.Output, "Warning: volume %s is newer than the checkpoint, and keeps its files.\n", v.GetName())
+			fmt.Fprintf(c.Output, "Warning: volume %s is newer than the backup, and keeps its files.\n", v.GetName())
 		default:
-			fmt.Fprintf(c.Output, "Volume %s is newer than the checkpoint, and goes back to before its first use. "+
-				"Its present files become a snapshot: see \"waypoint volume snapshots %[1]s\".\n", v.GetName())
+			fmt.Fprintf(c.Output, "Volume %s is newer than the backup, and goes back to before its first use. "+
+				"Its present files become a backup: see \"waypoint backup list\".\n", v.GetName())
 			plan = append(plan, Rollback{Copies: c, Volume: v, SnapshotID: v.InitialSnapshot().GetId()})
 		}
 	}
@@ -123,7 +123,7 @@ func PlanNewer(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoi
 
 // Fetch has nothing to do.
 func (r Rollback) Fetch(context.Context) (string, error) {
-	return "its machines have the snapshot", nil
+	return "its machines have the backup", nil
 }
 
 // Install restores the snapshot, and waits until no takeover can undo that. The present files become a snapshot.

@@ -36,7 +36,7 @@ func TestPostgresReturnsToCheckpoints(t *testing.T) {
 	s.migrates("", "DROP TABLE orders", 1)
 	for _, sum := range []string{"111", "211"} {
 		s.answers("INSERT INTO orders VALUES (100)", "")
-		s.prints(1, "back at the checkpoint", "up", "-atomic")
+		s.prints(1, "back at the earlier state", "up", "-atomic")
 		s.answers("SELECT sum(id) FROM orders", sum)
 		s.hasDatabases("db")
 	}
@@ -65,7 +65,7 @@ func TestPostgresReturnsFromItsBucket(t *testing.T) {
 	s.migrates(bucket, "INSERT INTO orders VALUES (10)", 0)
 	s.prints(0, "", "up")
 	s.migrates(bucket, "DROP TABLE orders", 1)
-	s.prints(1, "back at the checkpoint", "up", "-atomic")
+	s.prints(1, "back at the earlier state", "up", "-atomic")
 	s.answers("SELECT sum(id) FROM orders", "11")
 	s.prints(0, "", "rollback", "-data", "-auto-approve")
 	s.answers("SELECT sum(id) FROM orders", "1")

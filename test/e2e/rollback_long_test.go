@@ -52,7 +52,7 @@ func TestRowsAndVersionsReturnToBeforeAFailedMigration(t *testing.T) {
 		}
 	}
 	change("old", `psql $DATABASE_URL -c "CREATE TABLE prices AS SELECT 250 AS cents"`)
-	if out := s.must("up"); strings.Contains(out, "checkpoint") {
+	if out := s.must("up"); strings.Contains(out, "take backup") {
 		t.Errorf("a workspace without data has got a checkpoint:\n%s", out)
 	}
 	s.must("database", "backup", "db")

@@ -14,7 +14,7 @@ import (
 // backsUp makes a backup of the workspace, and returns its ID.
 func (u *volumeUser) backsUp(want string) string {
 	u.Helper()
-	return regexp.MustCompile(`checkpoint (\w{26}) of`).FindStringSubmatch(u.sees(true, want, "backup", "now"))[1]
+	return regexp.MustCompile(`backup (\w{26}) of`).FindStringSubmatch(u.sees(true, want, "backup", "now"))[1]
 }
 
 func (u *volumeUser) restores(want string, flags ...string) {

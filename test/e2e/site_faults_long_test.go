@@ -73,7 +73,7 @@ func TestABrokenDatabaseKeepsNoVolumeFromTheBucket(t *testing.T) {
 	s.paintAll("default", "red")
 	member := dockerd.Docker(t, "ps", "--quiet", "--filter=label=waypoint.member=db-1")
 	dockerd.Docker(t, "stop", member)
-	s.refuses("only a part of checkpoint", "backup", "now")
+	s.refuses("only a part of backup", "backup", "now")
 	s.refuses("is partial, and lacks database db", "backup", "status")
 	s.says("partial: database cache, volume uploads", "backup", "list")
 	dockerd.Docker(t, "start", member)
@@ -89,7 +89,7 @@ func TestABrokenDatabaseKeepsNoVolumeFromTheBucket(t *testing.T) {
 	s.store.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 		return strings.Contains(r.URL.Path, "/volumes/") && s3.Full(w, r)
 	})
-	s.refuses("only a part of checkpoint", "backup", "now")
+	s.refuses("only a part of backup", "backup", "now")
 	s.says("partial: database cache, database db", "backup", "list")
 	s.destroy("default")
 }
@@ -169,13 +169,13 @@ func TestARestoreInPlaceRefusesToLoseApps(t *testing.T) {
 	u.shell(`echo late >file`)
 	u.sees(false, "the image of web is not in the backup", "backup", "restore", "-auto-approve")
 	dockerd.Docker(t, "load", "--input="+archive)
-	u.sees(false, "of clock has no recipe", "backup", "restore", "-auto-approve")
+	u.sees(false, "of clock cannot start without the project's files", "backup", "restore", "-auto-approve")
 	u.sees(true, "", "exec", "-app=clock", "--", "true")
 	if got := u.shell(`echo $(cat file) $VERSION`); got != "late 2" {
 		t.Errorf("after the refusals, the app has %q", got)
 	}
 
-	u.sees(false, "of clock has no recipe", "backup", "restore", "-auto-approve", "-allow-missing-apps")
+	u.sees(false, "of clock cannot start without the project's files", "backup", "restore", "-auto-approve", "-allow-missing-apps")
 	if got := u.shell(`echo $(cat file) $VERSION`); got != "early" {
 		t.Errorf("after the restore, the app has %q", got)
 	}

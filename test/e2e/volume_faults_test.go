@@ -86,7 +86,7 @@ func TestBackupsOutliveTheirProject(t *testing.T) {
 	u.sees(false, "the backups there have another password", "volume", "backup")
 	u.write(u.store.Attributes("shop"), own)
 	u.sees(true, "", "up")
-	u.sees(true, "waypoint volume restore -at="+at+" uploads", "volume", "backup")
+	u.sees(true, "waypoint restore -at="+at+" uploads", "volume", "backup")
 	u.sees(true, "start web", "volume", "restore", "-auto-approve", "-at="+at, "uploads")
 	if got := u.shell("cat file"); got != "precious" {
 		t.Errorf("the file has %q", got)

@@ -22,7 +22,7 @@ func TestAPlainVolumeIsForkedAndRemoved(t *testing.T) {
 		return all
 	}
 	before := objects()
-	u.sees(false, "volume uploads has no snapshot and no backup until", "workspace", "fork", "default", "past", "-at=1s", "-data-only")
+	u.sees(false, "volume uploads has no backup until", "workspace", "fork", "default", "past", "-at=1s", "-data-only")
 	u.sees(true, "", "workspace", "destroy", "past", "-confirm=past")
 
 	// A runner that was killed while it copied leaves such a volume.

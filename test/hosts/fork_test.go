@@ -138,7 +138,7 @@ func forkOfAGigabyte(l *Lab) {
 	source := awaitVolumes(l, p.name, isWhole)
 	before, stored := objectsOf(l), storedMiB(l)
 
-	p.wants("from a snapshot of its present files", "workspace", "fork", "default", "trial")
+	p.wants("from its present files", "workspace", "fork", "default", "trial")
 	grown := storedMiB(l) - stored
 	l.t.Logf("the stores have grown by %d MiB", grown)
 	if grown > 64 {

@@ -51,7 +51,7 @@ func updateSteps() []updateStep {
 	return []updateStep{
 		{name: "hold", text: "==> hold"},
 		{name: "stop", text: "==> stop apps"},
-		{name: "checkpoint", text: "==> take checkpoint"},
+		{name: "checkpoint", text: "==> take backup"},
 		{name: "deploy", text: ": starting"},
 		{name: "verify", text: "==> verify", isGood: true},
 		{name: "commit", text: "==> commit", isGood: true},

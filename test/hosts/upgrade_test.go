@@ -119,7 +119,7 @@ func upgradeAndLosePower(l *Lab, release string, live *site) {
 func backUpNow(l *Lab, project string) string {
 	l.t.Helper()
 	printed := l.Waypoint("backup", "now", "-project="+project)
-	match := regexp.MustCompile(`checkpoint (\w{26}) of`).FindStringSubmatch(printed)
+	match := regexp.MustCompile(`(?:backup|checkpoint) (\w{26}) of`).FindStringSubmatch(printed)
 	if match == nil {
 		l.t.Fatal("the output names no backup")
 	}
@@ -183,7 +183,7 @@ func backUpWithBlocks(l *Lab) time.Time {
 // restoreAfterUpgrade gives the cluster a bucket. It restores a new backup, and then those of the blocks.
 func restoreAfterUpgrade(l *Lab, live *site, backedUp time.Time) {
 	setUpBucket(l, s3.Serve(l.t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
-	wantAll(l.t, l.Waypoint("backup", "now", "-project=notes"), "no recipe")
+	wantAll(l.t, l.Waypoint("backup", "now", "-project=notes"), `until the next "waypoint up"`)
 	upIn(l, "notes", nil)
 	l.Waypoint("backup", "now", "-project=notes")
 	must.NoError(l.t, live.app.Write(l.t.Context(), newClient(l.Dial), "unsaved"))

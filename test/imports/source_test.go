@@ -33,6 +33,7 @@ func TestSource(t *testing.T) {
 	t.Run("no map order in the state machine", func(t *testing.T) { mapOrder(t, all) })
 	t.Run("size limits", func(t *testing.T) { sizeLimits(t, all) })
 	t.Run("documents name what exists", func(t *testing.T) { architectureNames(t, all) })
+	t.Run("commands call backups backups", func(t *testing.T) { wordsOfCommands(t, all) })
 }
 
 // sources parses every file that belongs to a package of this module; of

@@ -115,8 +115,8 @@ func (s shop) setUpBucket(store *s3.Store) string {
 	return filepath.Join(dir, "waypoint.recovery")
 }
 
-// savedID finds the ID of a backup in the output of "waypoint backup now".
-const savedID = `checkpoint (\w{26}) of`
+// savedID finds the ID of a backup in the output of "waypoint backup now". Release 0.4 says "checkpoint".
+const savedID = `(?:backup|checkpoint) (\w{26}) of`
 
 // shell runs a script in the app.
 func (s shop) shell(script string) string {

@@ -79,7 +79,7 @@ func Open(ctx context.Context, file *recovery.File) (*Bucket, error) {
 		return nil, errs.New(errs.NotFound, "the recovery file opens none of the backups in %s: "+
 			"use the file of the cluster that has made them", location)
 	case len(refs) == 0:
-		return nil, errs.New(errs.NotFound, "%s has no manifest of a cluster: check that this is the newest "+
+		return nil, errs.New(errs.NotFound, "%s has no backup of a cluster's state: check that this is the newest "+
 			"recovery file, and undelete the objects if the bucket keeps versions", location)
 	}
 	return &Bucket{file: file, client: client, manifests: refs}, nil
@@ -95,7 +95,8 @@ func choose(refs []manifest.Ref, id string) (int, error) {
 	if id != "" {
 		at := slices.IndexFunc(refs, func(r manifest.Ref) bool { return r.ID == id })
 		if at < 0 {
-			return 0, errs.New(errs.NotFound, "the bucket has no manifest %q: the newest is %s", id, flagFor(refs[0]))
+			return 0, errs.New(errs.NotFound, "the bucket has no backup %q of the cluster's state: the newest is %s",
+				id, flagFor(refs[0]))
 		}
 		return at, nil
 	}
@@ -132,7 +133,7 @@ func (b *Bucket) Load(ctx context.Context, options Options) (*Backup, error) {
 	m, err := backup.read(ctx, b.manifests[at])
 	if err != nil {
 		backup.Close()
-		err = fmt.Errorf("read the manifest %s: %w", b.manifests[at].ID, err)
+		err = fmt.Errorf("read backup %s of the cluster's state: %w", b.manifests[at].ID, err)
 		if at+1 < len(b.manifests) && !errs.Is(err, errs.Unavailable) && ctx.Err() == nil {
 			err = fmt.Errorf("%w\nNothing was changed. For the state before it, pass %s", err, flagFor(b.manifests[at+1]))
 		}

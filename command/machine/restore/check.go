@@ -48,7 +48,7 @@ func (b *Backup) Check(ctx context.Context, dialers ...cluster.Dialer) (problems
 	for site, c := range b.checkpoints() {
 		if err := b.checkObjects(ctx, c); err != nil {
 			add("the backup of %s is incomplete: %v\nPass -skip=%[1]s to restore the other sites. "+
-				`"waypoint backup restore" can then bring back an older backup of this one`, site.Name(), err)
+				`"waypoint restore" can then bring back an older backup of this one`, site.Name(), err)
 		}
 	}
 	return problems

@@ -78,10 +78,10 @@ func Read(ctx context.Context, c *bucket.Client, ref Ref) (*checkpointpb.Manifes
 	}
 	m := &checkpointpb.Manifest{}
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, m); err != nil {
-		return nil, errs.New(errs.Invalid, "%s is not a manifest: %w", ref.Name(), err)
+		return nil, errs.New(errs.Invalid, "%s does not describe a backup of a cluster's state: %w", ref.Name(), err)
 	}
 	if m.GetId() != ref.ID {
-		return nil, errs.New(errs.Invalid, "%s is a copy of the manifest %s", ref.Name(), m.GetId())
+		return nil, errs.New(errs.Invalid, "%s is a copy of the description of backup %s", ref.Name(), m.GetId())
 	}
 	return m, nil
 }

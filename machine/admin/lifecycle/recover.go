@@ -76,7 +76,7 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 	switch {
 	case own == nil:
 		return errs.New(errs.Conflict, "%s has no server of this cluster: name the machine whose server is left. "+
-			"If none is left, restore a snapshot as docs/operations/lost-cluster.md says", req.Remaining)
+			"If none is left, restore the cluster's state as docs/operations/lost-cluster.md says", req.Remaining)
 	case req.Quorum && !isUnfinished:
 		return errs.New(errs.Conflict, `the cluster has a quorum, so there is nothing to recover: `+
 			`for a machine that is gone, use "waypoint machine replace" or "waypoint machine remove"`)

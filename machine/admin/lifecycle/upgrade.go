@@ -182,7 +182,7 @@ func (u Upgrade) WayBack(c *Cluster, target *versionpb.Build, restore string) st
 			target.GetRelease(), replace)
 	case hasStarted:
 		return fmt.Sprintf("Going back is no longer possible: all servers have used their data with %s. "+
-			"Only a snapshot from before the upgrade brings an older release back.", target.GetRelease())
+			"Only a backup of the cluster's state from before the upgrade brings an older release back.", target.GetRelease())
 	case olderRuns:
 		return goBack + "\n" + refusal + replace + "."
 	}

@@ -300,7 +300,7 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 	}
 	if err != nil {
 		return false, errs.New(errs.Conflict, "volume %s may be incomplete, and its apps stay stopped until it is "+
-			"restored again: %w; its earlier files are in its newest snapshot", v.name, err)
+			"restored again: %w; its earlier files are in its newest backup on the machines", v.name, err)
 	}
 	if code == swapUndone {
 		return true, errs.New(errs.Conflict,

@@ -36,7 +36,7 @@ func (r *Repository) SaveCheckpoint(
 			return summary, nil
 		}
 	}
-	return Summary{}, errs.New(errs.Unavailable, "the store does not list restic's new snapshot %q", summary.ID)
+	return Summary{}, errs.New(errs.Unavailable, "the store does not list the new backup %q", summary.ID)
 }
 
 // Unneeded returns the snapshots of an owner's checkpoints that are to be deleted now. Needed has the IDs that
