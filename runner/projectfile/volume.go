@@ -113,7 +113,7 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 
 // volumeBackupBlock backs up one of the app's volumes at regular intervals, with restic. An app has one such block for
 // each volume that is backed up. Without `to`, the backups go to up to two other machines of the cluster that run
-// `waypoint runner agent`. See [backups of volumes](../guides/volumes.md).
+// `waypoint runner agent`. See [backups of volumes](../operations/backups.md#a-volumes-own-backups).
 type volumeBackupBlock struct {
 	// Volume is the name of the volume, as in `volumes` of the deploy stage. For a directory of the project or a `VOLUME`
 	// of the image, it is the name that `waypoint volume list` shows, such as `"dir-uploads"`.

@@ -121,7 +121,7 @@ func startBucket(t *testing.T) (*s3.Store, string) {
 	return store, store.Attributes("shop") + `password = "a passphrase for tests"`
 }
 
-// TestPostgresGoesBackToATime follows the guide from rows that were deleted by mistake to apps that have them again.
+// TestPostgresGoesBackToATime goes from rows that were deleted by mistake to apps that have them again.
 func TestPostgresGoesBackToATime(t *testing.T) {
 	dockerd.NeedImage(t, dockerd.Patroni())
 	s := newPostgresShop(t, startForContainers(t))
@@ -137,9 +137,7 @@ func TestPostgresGoesBackToATime(t *testing.T) {
 	before := time.Now().Format(time.RFC3339Nano)
 	s.answers("DELETE FROM orders", "")
 	s.refuses("never replaces one", "database", "restore", "-as=db")
-	out, err := s.input("", "database", "restore", "-at="+before, "-as=db2")
-	must.NoError(t, err)
-	s.shown(`database restore -at="10:30" -as=db2`, withoutProgress(out))
+	s.must("database", "restore", "-at="+before, "-as=db2")
 	s.answers("SELECT count(*) FROM orders", "0")
 	s.keepsItsDatabase(bucket)
 	s.replacesItsDatabase()
