@@ -26,8 +26,8 @@ func backupNowCommand() *cli.Command {
 	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
 	return &cli.Command{
 		Synopsis: "Back up workspaces now",
-		Help: `The cluster does this by itself every hour and after each release. Without -project, the command backs up
-the project in this directory, or else all projects. Their apps keep running.
+		Help: `The cluster does this by itself, by default every hour, and with a bucket also after each release. Without
+-project, the command backs up the project in this directory, or else all projects. Their apps keep running.
 
 The command waits until the bucket can restore the new backups without the cluster. It ends with the output and the exit
 code of "waypoint backup status".

@@ -44,7 +44,7 @@ func restoreCommand() *cli.Command {
 	wholeWorkspaceFlags(f, &request.Newest, &request.StartEmpty, &request.AllowMissingApps)
 	r := &restoreRun{request: request, approval: cli.ApprovalFlag(f), opts: newDatabaseJobFlags(f)}
 	return &cli.Command{
-		Synopsis: "Go back to an earlier state of a site, a database, a volume or a file",
+		Synopsis: "Restore a site, a database, a volume or a file",
 		Args:     "[ID] [TARGET]",
 		Help:     restoreHelp,
 		Examples: `waypoint restore -at=yesterday
