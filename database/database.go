@@ -54,7 +54,7 @@ const (
 // These actions of Script run on the primary.
 const (
 	ActionConfigure  = "configure"  // applies Engine.Settings, which are its input
-	ActionBackup     = "backup"     // makes a backup; its arguments are "full" or "diff", and perhaps the store's path
+	ActionBackup     = "backup"     // makes a backup; its arguments are "full" or "diff", the store's path or "", and the hours to keep
 	ActionArchiving  = "archiving"  // fails if changes do not reach the backups
 	ActionFlush      = "flush"      // waits until the backups have all changes
 	ActionExport     = "export"     // prints a consistent, compressed copy of all data, for ActionReceive

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
+	"waypoint/database"
 )
 
 func TestWhatIsDue(t *testing.T) {
@@ -94,4 +95,20 @@ func TestADrainedMemberHandsOverAndGetsNoTest(t *testing.T) {
 	check("r", "p backup, s test")
 	status.Members[2].LagBytes = 1 << 30
 	check("p", "p backup, r test")
+}
+
+func TestABackupIsToldHowManyHoursToKeep(t *testing.T) {
+	for _, c := range []struct {
+		given     work
+		retention time.Duration
+		want      string
+	}{
+		{work{action: database.ActionBackup, args: []string{"full"}}, time.Minute, "full,,1"},
+		{work{action: database.ActionBackup, args: []string{"diff", "path"}}, 48*time.Hour + time.Second, "diff,path,49"},
+		{work{action: database.ActionTest}, time.Hour, ""},
+	} {
+		if got := strings.Join(c.given.keeping(c.retention).args, ","); got != c.want {
+			t.Errorf("%s for %s has the arguments %q, want %q", c.given.action, c.retention, got, c.want)
+		}
+	}
 }

@@ -5,15 +5,19 @@ export PGBACKREST_CONFIG=$config/pgbackrest.conf PGBACKREST_STANZA=db
 
 # backup full|diff [PATH [HOURS]] expires the backups that no time within those hours needs.
 backup() {
-	local inherited=0 retention=()
-	[[ -z ${3:-} ]] || retention=(--repo1-retention-full=$((($3 + 23) / 24)))
+	local inherited=0 days
 	await_store "${2:-}"
+	days=$(kept_days)
+	if [[ -n ${3:-} ]]; then
+		days=$((($3 + 23) / 24))
+		[[ ! -w $backups ]] || echo "$days" >$backups/kept-days || true # for the replicas; a full disk must not stop a backup
+	fi
 	exempt_patroni # for databases that were created before release 0.3
 	maintenance pgbackrest stanza-create --lock-path=/tmp/pgbackrest-stanza # it would fail whenever a segment is being archived
 	archive_inherited || inherited=$?
 	rm -f $volume/gap
-	expire_predecessors
-	maintenance pgbackrest backup --type="$1" "${retention[@]}" --log-level-stderr=error
+	expire_predecessors "$days"
+	maintenance pgbackrest backup --type="$1" --repo1-retention-full="$days" --log-level-stderr=error
 	((inherited == 0)) || fail "the last changes before a failover could not be archived (error $inherited of pgBackRest)"
 }
 
@@ -106,12 +110,18 @@ inherit_backups() {
 	sync --file-system $own
 }
 
-# expire_predecessors deletes the inherited backups that end before the time for which backups are kept.
+# kept_days prints for how many days backups are kept: as configured, or as the last backup was told, whichever is longer.
+kept_days() {
+	{
+		sed -n 's/^repo1-retention-full=//p' "$PGBACKREST_CONFIG"
+		cat $backups/kept-days 2>/dev/null || true
+	} | sort --numeric-sort | tail -n 1
+}
+
+# expire_predecessors DAYS deletes the inherited backups that end before those days.
 expire_predecessors() {
-	local days
 	[[ -e $backups/predecessors ]] || return 0
-	days=$(sed -n 's/^repo1-retention-full=//p' "$PGBACKREST_CONFIG")
-	find $backups/predecessors -mindepth 1 -maxdepth 1 -mtime "+$days" -exec rm -rf {} +
+	find $backups/predecessors -mindepth 1 -maxdepth 1 -mtime "+$1" -exec rm -rf {} +
 }
 
 # target_timeline OPTION prints the timeline on which $restore_lsn lies, since a failover can give that LSN to other changes.
@@ -218,9 +228,9 @@ mirror_backups() (
 	# Code 24: a file has expired meanwhile.
 	RSYNC_PASSWORD=$replication_password rsync --archive --delay-updates --exclude='*.pgbackrest.tmp' --contimeout=5 --timeout=60 \
 		"rsync://member@$1:8873/backups/" $backups/ || (($? == 24))
-	expire_predecessors
+	expire_predecessors "$(kept_days)"
 	if [[ -z $bucket && -e $backups/backup/db/backup.info && -z $(find /tmp/expired -mmin -60 2>/dev/null) ]]; then
-		pgbackrest expire --log-level-stderr=error
+		pgbackrest expire --repo1-retention-full="$(kept_days)" --log-level-stderr=error
 		touch /tmp/expired
 	fi
 ) 7>>/tmp/mirror.lock
