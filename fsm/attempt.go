@@ -151,6 +151,7 @@ func afterJob(o *op, ended *jobpb.Job, was jobpb.State) {
 		{finishRestoreByDeployment, hasRun},
 		{finishImport, hasRun},
 		{releaseCheckpointOf, true},
+		{expireAfterRestore, true},
 		{cancelFollowers, true},
 		{cancelStalledUploads, true},
 		{beginPostponedDrain, true},

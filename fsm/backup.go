@@ -106,6 +106,9 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 	if err := cmp.Or(finishVolumes(o, row, c.GetRequest()), finishDatabases(o, row, c.GetRequest())); err != nil {
 		return nil, err
 	}
+	if err := checkCopyIsWhole(row); err != nil {
+		return nil, err
+	}
 	row.Images = c.GetRequest().GetImages()
 	row.Folder = o.Bucket().GetFolder()
 	row.SavedAt = o.now
@@ -113,7 +116,10 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 		markShrinking(o, row)
 	}
 	state.Put(o.WriteTx, row)
-	thinCheckpoints(o, row.GetProject(), row.GetWorkspace())
+	endCopying(o, row)
+	if !precedesRestore(o, row) {
+		thinCheckpoints(o, row.GetProject(), row.GetWorkspace())
+	}
 	return done(row.GetId()), nil
 }
 

@@ -38,3 +38,20 @@ func beginCopy(o *op, job *jobpb.Job) error {
 	state.Put(o.WriteTx, row)
 	return nil
 }
+
+// checkCopyIsWhole refuses a copy that lacks a volume or a database, as long as another job can try for a whole one.
+func checkCopyIsWhole(row *checkpointpb.Checkpoint) error {
+	if row.GetOriginal() == nil || !row.GetPartial() || row.GetOriginal().GetKept().GetCopies() >= state.MaxCopyAttempts {
+		return nil
+	}
+	return errs.New(errs.Conflict, "the copy of backup %s is incomplete, so another job tries again", row.GetOriginal().GetId())
+}
+
+// endCopying uses up the attempts of a saved copy's original. So a copy that a user forgets does not come back.
+func endCopying(o *op, saved *checkpointpb.Checkpoint) {
+	original := proto.CloneOf(o.Checkpoint(saved.GetOriginal().GetId()))
+	if original.GetKept() != nil {
+		original.Kept.Copies = state.MaxCopyAttempts
+		state.Put(o.WriteTx, original)
+	}
+}

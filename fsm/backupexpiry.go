@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 )
@@ -96,32 +98,71 @@ func markShrinking(o *op, row *checkpointpb.Checkpoint) {
 }
 
 // expireOnMachines deletes the kept checkpoints of backups and restores whose time is over. The newest backup of each
-// kind stays, but the state from before a restore does not, because a database may be kept for it.
+// kind stays until the bucket has a newer one. The state from before a restore does not, because a database may be kept
+// for it.
 func expireOnMachines(o *op, project, workspace string) {
 	byReason := map[backuppb.Reason][]*checkpointpb.Checkpoint{}
 	for _, c := range state.KeptCheckpoints(o.Tx, project, workspace) {
-		if !c.GetKept().IsOpen() {
+		if c.GetReason() != backuppb.Reason_REASON_UNSPECIFIED && !c.GetKept().IsOpen() {
 			byReason[c.GetReason()] = append(byReason[c.GetReason()], c)
 		}
 	}
-	discard := func(c *checkpointpb.Checkpoint) {
-		if jobNeedingCheckpoint(o, c) == "" {
+	if len(byReason) == 0 {
+		return
+	}
+	scheduled := byReason[backuppb.Reason_REASON_SCHEDULE]
+	requested := byReason[backuppb.Reason_REASON_REQUEST]
+	beforeRestores := byReason[backuppb.Reason_REASON_RESTORE]
+	stays := stillRequested(o, requested)
+	maps.Copy(stays, stillRequested(o, beforeRestores))
+	for _, c := range scheduled {
+		stays[c.GetId()] = o.now.AsTime().Sub(c.GetTakenAt().AsTime()) <= backup.KeepScheduled
+	}
+	savedAt := o.WorkspaceBackup(project, workspace).Saved.GetTakenAt().AsTime()
+	for _, c := range slices.Concat(newestOfEachPart(scheduled), newestOfEachPart(requested)) {
+		if c.GetTakenAt().AsTime().After(savedAt) {
+			stays[c.GetId()] = true
+		}
+	}
+	for _, c := range slices.Concat(scheduled, requested, beforeRestores) {
+		if !stays[c.GetId()] && jobNeedingCheckpoint(o, c) == "" {
 			discardCheckpoint(o, c)
 		}
 	}
-	for i, c := range byReason[backuppb.Reason_REASON_SCHEDULE] {
-		if i > 0 && o.now.AsTime().Sub(c.GetTakenAt().AsTime()) > backup.KeepScheduled {
-			discard(c)
+}
+
+// newestOfEachPart returns the first checkpoint of a list. For each volume and database that has failed in that one, it
+// also returns the first checkpoint in which it has not.
+func newestOfEachPart(list []*checkpointpb.Checkpoint) []*checkpointpb.Checkpoint {
+	if len(list) == 0 {
+		return nil
+	}
+	newest := []*checkpointpb.Checkpoint{list[0]}
+	addFirst := func(hasPart func(*checkpointpb.Checkpoint) bool) {
+		if at := slices.IndexFunc(list, hasPart); at > 0 {
+			newest = append(newest, list[at])
 		}
 	}
-	for _, reason := range []backuppb.Reason{backuppb.Reason_REASON_REQUEST, backuppb.Reason_REASON_RESTORE} {
-		stays := stillRequested(o, byReason[reason])
-		for i, c := range byReason[reason] {
-			isNewestRequest := i == 0 && reason == backuppb.Reason_REASON_REQUEST
-			if !stays[c.GetId()] && !isNewestRequest {
-				discard(c)
-			}
-		}
+	for _, v := range list[0].GetVolumes() {
+		addFirst(func(c *checkpointpb.Checkpoint) bool { return c.Volume(v.GetName()).GetId() != "" })
+	}
+	for _, db := range list[0].GetDatabases() {
+		addFirst(func(c *checkpointpb.Checkpoint) bool { return c.Database(db.GetName()).GetLsn() != "" })
+	}
+	return newest
+}
+
+// precedesRestore reports whether a backup has taken a checkpoint for a restore that another job does next. Such a
+// checkpoint lets nothing expire, because that could be the very backup which the user has chosen.
+func precedesRestore(o *op, c *checkpointpb.Checkpoint) bool {
+	return c.GetReason() == backuppb.Reason_REASON_RESTORE && o.Job(c.GetJobId()).GetSpec().BacksUpWorkspace()
+}
+
+// expireAfterRestore is called for a job that has ended. If that has restored files, it makes up for precedesRestore.
+func expireAfterRestore(o *op, ended *jobpb.Job) {
+	spec := ended.GetSpec()
+	if spec.GetFiles().GetRestore() != nil || spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE {
+		expireOnMachines(o, spec.GetProject(), spec.GetWorkspace())
 	}
 }
 
@@ -138,16 +179,25 @@ func stillRequested(o *op, list []*checkpointpb.Checkpoint) map[string]bool {
 	return stays
 }
 
-// makeRoomForSnapshot drops the oldest snapshots of scheduled backups while a volume has many. It changes v.
+// makeRoomForSnapshot drops snapshots while a volume has many: first the oldest of scheduled backups, and then the oldest
+// from before deployments that have outlived their checkpoints. It changes v.
 func makeRoomForSnapshot(o *op, v *copiespb.Volume) {
 	const crowded = maxSnapshots - 12 // The rest is for takeovers and running jobs.
-	for len(v.GetSnapshots()) >= crowded {
-		oldest := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool {
-			return s.GetKind() == copiespb.Snapshot_KIND_SCHEDULE && v.MayEvict(s) && jobNeeding(o, v)(s) == ""
-		})
-		if oldest < 0 {
-			return
+	if !o.active(nodeVersion7) {
+		return
+	}
+	for _, kind := range []copiespb.Snapshot_Kind{copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_DEPLOYMENT} {
+		mayGo := func(s *copiespb.Snapshot) bool {
+			isWayBack := kind == copiespb.Snapshot_KIND_DEPLOYMENT && (s.GetOfCheckpoint() || s.GetInitial())
+			isBeingRestored := s.GetId() == v.GetHandover().GetSnapshotId() && v.GetPhase() < copiespb.Volume_PHASE_STARTING
+			return s.GetKind() == kind && !isWayBack && !isBeingRestored && v.MayEvict(s) && jobNeeding(o, v)(s) == ""
 		}
-		v.Snapshots = slices.Delete(v.Snapshots, oldest, oldest+1)
+		for len(v.GetSnapshots()) >= crowded {
+			oldest := slices.IndexFunc(v.GetSnapshots(), mayGo)
+			if oldest < 0 {
+				break
+			}
+			v.Snapshots = slices.Delete(v.Snapshots, oldest, oldest+1)
+		}
 	}
 }

@@ -37,7 +37,11 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	if o.UpdateOf(job) != nil {
 		own = append(own, state.Updating)
 	}
-	if err := checkConditions(o, state.WorkspaceOf(row), state.ActionCheckpoint, own...); err != nil {
+	action := state.ActionCheckpoint
+	if job.GetSpec().GetBackup().GetOnMachines() { // No later command checks that the backup has a whole site.
+		action = state.ActionBackUp
+	}
+	if err := checkConditions(o, state.WorkspaceOf(row), action, own...); err != nil {
 		return nil, err
 	}
 	if job.GetSpec().KeepsCheckpoint() {

@@ -122,6 +122,9 @@ func endChange(o *op, c *checkpointpb.Checkpoint, outcome checkpointpb.Kept_Outc
 	row.Kept.Outcome = outcome
 	state.Put(o.WriteTx, row)
 
+	if precedesRestore(o, c) {
+		return
+	}
 	expireOnMachines(o, c.GetProject(), c.GetWorkspace())
 	changes := state.RollbackCheckpoints(o.Tx, c.GetProject(), c.GetWorkspace())
 	var isWayBack map[string]bool
@@ -155,7 +158,8 @@ func jobNeedingCheckpoint(o *op, c *checkpointpb.Checkpoint) string {
 	for _, job := range o.UnfinishedJobs(c.GetProject(), c.GetWorkspace()) {
 		makesChange := c.GetKept().IsOpen() && job.GetId() == c.GetJobId()
 		spec := job.GetSpec()
-		if makesChange || spec.GetCheckpoint().GetId() == c.GetId() || spec.GetBackup().GetCopyOf() == c.GetId() {
+		namesIt := spec.GetCheckpoint().GetId() == c.GetId() || spec.GetBackup().GetCopyOf() == c.GetId()
+		if makesChange || namesIt || restoresFilesOf(o, spec, c.GetId()) {
 			return job.GetId()
 		}
 	}

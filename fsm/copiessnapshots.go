@@ -6,6 +6,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
@@ -50,11 +51,20 @@ func jobNeeding(o *op, v *copiespb.Volume) handover.JobNeeding {
 			mayChoose := fork.GetFrom() == v.GetWorkspace() && fork.GetAt() != nil &&
 				!s.GetCreatedAt().AsTime().After(fork.GetAt().AsTime())
 			work := job.GetSpec().GetCheckpoint()
-			restoresIt := work.GetRestore() != nil && work.GetId() == s.GetId()
+			restoresIt := (work.GetRestore() != nil && work.GetId() == s.GetId()) || restoresFilesOf(o, job.GetSpec(), s.GetId())
 			if (mayChoose || restoresIt || job.GetId() == s.GetJobId()) && !state.JobEnded(job) {
 				return job.GetId()
 			}
 		}
 		return ""
 	}
+}
+
+// restoresFilesOf reports whether a job copies files back from a snapshot, which it names by its time.
+func restoresFilesOf(o *op, spec *jobpb.Spec, snapshotID string) bool {
+	if spec.GetFiles().GetRestore() == nil {
+		return false
+	}
+	s := handover.FindSnapshot(o.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()), snapshotID)
+	return s != nil && proto.Equal(s.GetCreatedAt(), spec.GetBackupAt())
 }

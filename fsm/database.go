@@ -56,7 +56,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 		return nil, errs.New(errs.Conflict,
 			"database %s is being destroyed: finish that with \"waypoint database destroy %[1]s\"", old.Name())
 	}
-	if err := checkKnowsRename(old, given); err != nil {
+	if err := cmp.Or(checkKnowsRename(old, given), checkStillDispensable(o, old)); err != nil {
 		return nil, err
 	}
 	row := proto.CloneOf(old)

@@ -49,6 +49,21 @@ func recordRecreatedVolume(o *op, work *jobpb.RestoreWork, made *deploymentpb.Vo
 	return done(), recordPlainVolume(o, made.GetName(), made)
 }
 
+// stopInstalling is called before a restore reverts its own update. A part that it has given up on must not replace files
+// after that. If one still runs, the revert is left to another job, which waits for it.
+func stopInstalling(o *op, whole *jobpb.Job) error {
+	if !whole.GetSpec().GetCheckpoint().GetRestore().GetFromBucket() {
+		return nil
+	}
+	for _, job := range o.UnfinishedJobs(whole.GetSpec().GetProject(), whole.GetSpec().GetWorkspace()) {
+		if job.GetSpec().GetPartOf().GetJobId() == whole.GetId() && job.GetState() == jobpb.State_STATE_RUNNING {
+			return errs.New(errs.Conflict, "job %s still replaces the files of volume %s", job.GetId(), job.GetSpec().GetVolume())
+		}
+	}
+	cancelParts(o, whole)
+	return nil
+}
+
 // noteReplacement records when two databases have served, and ties the former one to the backup that the calling
 // restore has made of it. It changes both.
 func noteReplacement(o *op, former, successor *databasepb.Database) {
@@ -68,6 +83,18 @@ func noteReplacement(o *op, former, successor *databasepb.Database) {
 	if work := job.GetSpec().GetCheckpoint().GetRestore(); work != nil && !work.GetForce() && isInBackup {
 		former.KeptFor = before.GetId()
 	}
+}
+
+// checkStillDispensable keeps a job of the leader from destroying a database that is needed. That job has only the
+// database's name, which another one may have got since the leader has decided.
+func checkStillDispensable(o *op, db *databasepb.Database) error {
+	job := o.caller.job
+	isOfLeader := job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY && job.GetCreatedBy() == ""
+	hasBegun := db.GetState() == databasepb.State_STATE_DESTROYING
+	if !o.active(nodeVersion7) || !isOfLeader || hasBegun || state.IsDispensable(o.Tx, db, o.now.AsTime()) {
+		return nil
+	}
+	return errs.New(errs.Conflict, "database %s is needed again, so it stays", db.Name())
 }
 
 // checkAfter refuses a job that is to follow one which does not exist, or has not succeeded.

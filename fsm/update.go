@@ -37,6 +37,8 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 		row.CheckpointId, err = wayBack(o, o.caller.job)
 	case updatepb.Step_STEP_COMMIT:
 		err = checkCommit(o, row)
+	case updatepb.Step_STEP_FAIL:
+		err = stopInstalling(o, o.caller.job)
 	case updatepb.Step_STEP_RESTART:
 		err = checkWritesKept(o, row)
 	case updatepb.Step_STEP_END:

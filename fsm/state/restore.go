@@ -18,8 +18,8 @@ import (
 
 // This file says from what a workspace can go back.
 
-// maxCopyAttempts is how many jobs try to save the state from before an update.
-const maxCopyAttempts = 3
+// MaxCopyAttempts is how many jobs try to save the state from before an update.
+const MaxCopyAttempts = 3
 
 // RestoreSource returns a checkpoint with just the parts that a restore in place brings back, or nil if its source is
 // gone. The checkpoint is made up if that source is a snapshot, or a time in the archive of a database.
@@ -101,22 +101,48 @@ func ArchiveHolder(tx *Tx, record *databasepb.Database) *databasepb.Database {
 	return nil
 }
 
-// DatabaseRetention returns how far back the backups of a database must reach. With a bucket, that is as far as the
-// cluster's minimum, and as the oldest saved checkpoint that has the database.
+// DatabaseRetention returns how far back the backups of a database must reach. That is at least as far as the ways back
+// that users were promised. With a bucket, it is also as far as the cluster's minimum, and as the oldest saved checkpoint
+// that has the database.
 func DatabaseRetention(tx *Tx, db *databasepb.Database, now time.Time) time.Duration {
+	const margin = time.Hour // Backups expire when the next one ends, and by their member's clock.
 	keep := db.GetSpec().GetBackupKeep().AsDuration()
 	location := db.GetSpec().Location()
-	if location == "" || tx.Bucket() == nil {
-		return keep
+	usesBucket := location != "" && tx.Bucket() != nil
+	if usesBucket {
+		keep = max(keep, backup.MinKeep(tx.Bucket()))
 	}
-	keep = max(keep, backup.MinKeep(tx.Bucket()))
+	isOwnStore := func(s *backuppb.Store) bool { return s.Location() == location }
 	for _, c := range tx.Checkpoints(db.GetApp().GetProject(), db.GetApp().GetWorkspace()) {
-		if slices.ContainsFunc(c.Stores(), func(s *backuppb.Store) bool { return s.Location() == location }) {
-			const margin = time.Hour // Backups expire when the next one ends, and by their member's clock.
+		isSaved := usesBucket && slices.ContainsFunc(c.Stores(), isOwnStore)
+		if isSaved || promisesArchive(c, db, now) {
 			return max(keep, now.Sub(c.GetTakenAt().AsTime())+margin)
 		}
 	}
 	return keep
+}
+
+// promisesArchive reports whether a checkpoint needs the backups of a database, and a user was told that it still works.
+// That holds for the requested backups on the machines, and for those from before restores and rollbacks.
+func promisesArchive(c *checkpointpb.Checkpoint, db *databasepb.Database, now time.Time) bool {
+	isRequested := c.GetKept() != nil && c.GetReason() == backuppb.Reason_REASON_REQUEST
+	isInTime := now.Sub(c.GetTakenAt().AsTime()) <= backup.KeepRequested
+	needsIt := func(saved *checkpointpb.Database) bool {
+		return saved.GetLsn() != "" && db.ArchiveOf(saved.GetRecord()) != nil
+	}
+	return (isRequested || c.GetKept().GetUndo()) && isInTime && slices.ContainsFunc(c.GetDatabases(), needsIt)
+}
+
+// IsDispensable reports whether the cluster may destroy a database by itself: it is a spare, or a restore has replaced
+// it, that restore's backup has ended, and no other way back needs it.
+func IsDispensable(tx *Tx, db *databasepb.Database, now time.Time) bool {
+	if !IsKeptForBackup(db) {
+		return IsSpare(db)
+	}
+	needsIt := func(c *checkpointpb.Checkpoint) bool {
+		return c.GetId() == db.GetKeptFor() || promisesArchive(c, db, now)
+	}
+	return !slices.ContainsFunc(tx.Checkpoints(db.GetApp().GetProject(), db.GetApp().GetWorkspace()), needsIt)
 }
 
 // ArchiveReaches reports whether the backups of a database still cover a time.
@@ -130,7 +156,7 @@ func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {
 	kept := c.GetKept()
 	precedesUpdate := len(kept.GetDeployments()) > 0 && !kept.IsOpen() && len(c.GetApps()) > 0
 	isSinceSetup := c.GetTakenAt().AsTime().After(tx.backupsBegan().AsTime())
-	if !precedesUpdate || !isSinceSetup || kept.GetCopies() >= maxCopyAttempts || CheckSnapshots(tx, c) != nil {
+	if !precedesUpdate || !isSinceSetup || kept.GetCopies() >= MaxCopyAttempts || CheckSnapshots(tx, c) != nil {
 		return false
 	}
 	isCopy := func(other *checkpointpb.Checkpoint) bool { return other.GetOriginal().GetId() == c.GetId() }

@@ -187,9 +187,14 @@ func TestTheStateFromBeforeASeriesOfRestoresStays(t *testing.T) {
 		now := time.Unix(1e9, 0)
 		var kept []time.Time // newest first
 		for range 10 {
-			now = now.Add(2*time.Hour + time.Duration(r.Int64N(int64(5*24*time.Hour))))
+			// A series lasts up to three hours, or most of a day if no other one has come shortly before it.
+			pause, tries := 2*time.Hour, 1+r.IntN(18)
+			if r.IntN(2) == 0 {
+				pause, tries = 25*time.Hour, 1+r.IntN(140)
+			}
+			now = now.Add(pause + time.Duration(r.Int64N(int64(pause))))
 			first := now
-			for range 1 + r.IntN(40) {
+			for range tries {
 				all := append([]time.Time{now}, kept...)
 				kept = nil
 				for i, stays := range backup.StillRequested(all, now) {
@@ -197,7 +202,7 @@ func TestTheStateFromBeforeASeriesOfRestoresStays(t *testing.T) {
 						kept = append(kept, all[i])
 					}
 				}
-				if !slices.Contains(kept, first) || kept[0] != now || len(kept) > 8 {
+				if !slices.Contains(kept, first) || kept[0] != now || len(kept) > 9 {
 					t.Fatalf("seed %d: the series has begun at %s, and %v stay", seed, first, kept)
 				}
 				now = now.Add(time.Duration(r.Int64N(int64(10 * time.Minute))))

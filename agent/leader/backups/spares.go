@@ -21,8 +21,7 @@ func nextOfSpares(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	wait := maxWait
 	for _, db := range tx.Databases(nil) {
 		project, workspace := db.GetApp().GetProject(), db.GetApp().GetWorkspace()
-		hasEnded := state.IsKeptForBackup(db) && tx.Checkpoint(db.GetKeptFor()) == nil
-		if !(state.IsSpare(db) || hasEnded) || tx.Unrestored(project, workspace) || len(tx.UnfinishedJobs(project, workspace)) > 0 {
+		if !state.IsDispensable(tx, db, now) || tx.Unrestored(project, workspace) || len(tx.UnfinishedJobs(project, workspace)) > 0 {
 			continue
 		}
 		if left := lastUseOfSpare(tx, db).Add(spareAge).Sub(now); left > 0 {

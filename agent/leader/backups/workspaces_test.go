@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
@@ -178,5 +179,31 @@ func TestAPartialBackupCountsOnlyForItsHealthyVolumes(t *testing.T) {
 		if left := s.Store.Read().WorkspaceBackup("shop", "default").Partial; left != nil {
 			s.Errorf("the status still has %v", left)
 		}
+	})
+}
+
+func TestTheScheduleSaysWhenBackupsAreDueAndLate(t *testing.T) {
+	withBucket(t, func(s shop) {
+		every := func(d time.Duration) {
+			s.Do(&commandpb.Command_BucketSet{BucketSet: &commandpb.BucketSet{Schedule: &bucketpb.Schedule{Every: durationpb.New(d)}}})
+		}
+		isLateIn := func(d time.Duration) bool {
+			tx := s.Store.Read()
+			return tx.WorkspaceAlarm(tx.WorkspaceBackup("shop", "default"), time.Now().Add(d)).BackupLate
+		}
+		must.NoError(s, s.saves(s.begins(0), "one", "two"))
+		every(6 * time.Hour)
+		if isLateIn(6*time.Hour) || !isLateIn(12*time.Hour) {
+			s.Error("with a backup every six hours, it must be late between the sixth and the twelfth")
+		}
+		s.idles(6*time.Hour - time.Minute)
+		must.NoError(s, s.saves(s.begins(time.Minute), "one", "two"))
+
+		every(10 * time.Minute)
+		if isLateIn(10*time.Minute) || !isLateIn(time.Hour) {
+			s.Error("with a backup every ten minutes, it must be late within an hour")
+		}
+		s.idles(9 * time.Minute)
+		s.begins(time.Minute)
 	})
 }

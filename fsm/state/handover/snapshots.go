@@ -50,6 +50,7 @@ func (w World) pruneSnapshots(v *copiespb.Volume) {
 		switch {
 		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP || s.GetInitial():
 		case s.GetKind() == copiespb.Snapshot_KIND_SCHEDULE: // It ends with its checkpoint, or when room is short.
+			keep = s.GetOfCheckpoint()
 		case s.GetOfCheckpoint(): // It ends with its checkpoint.
 			byApp[s.GetApp()]++
 			total++
