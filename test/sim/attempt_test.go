@@ -27,7 +27,7 @@ func jobModels() map[jobpb.Operation]func(*attempt) {
 		jobpb.Operation_OPERATION_DATA_ROLLBACK:     rollBackData,
 		jobpb.Operation_OPERATION_DATABASE_DESTROY:  destroyNamedDatabase,
 		jobpb.Operation_OPERATION_VOLUME_CREATE:     createVolumes,
-		jobpb.Operation_OPERATION_VOLUME_FILES:      serveUpload,
+		jobpb.Operation_OPERATION_VOLUME_FILES:      serveFiles,
 		jobpb.Operation_OPERATION_VOLUME_PLACE:      placeVolumes,
 		jobpb.Operation_OPERATION_WORKSPACE_BACKUP:  backUp,
 		jobpb.Operation_OPERATION_WORKSPACE_RESTORE: restoreWorkspace,
@@ -48,6 +48,8 @@ type attempt struct {
 	renewedAt time.Time
 	// isCanceled is true once the attempt has noticed that it is canceled. What it does then is its cleanup.
 	isCanceled bool
+	// defersCancel is true while the attempt does something that it must see through.
+	defersCancel bool
 }
 
 func newAttempt(m *machine, job *jobpb.Job) *attempt {
@@ -71,6 +73,7 @@ func (a *attempt) run() {
 		a.violate("%s has no model: add one to jobModels", a.spec.GetOperation())
 		return
 	}
+	checkFollowsSuccess(a)
 	err := try(func() { model(a) })
 	finish := &commandpb.JobFinish{Fence: a.fence, State: jobpb.State_STATE_SUCCEEDED}
 	if err != nil {
@@ -136,8 +139,19 @@ func (a *attempt) retry(kind errs.Kind, limit time.Duration, fn func()) error {
 	}
 }
 
+// tolerate runs a step whose failure does not stop a restore with force. It returns that failure.
+func (a *attempt) tolerate(step func()) error {
+	err := try(step)
+	if !a.isForced() || a.isCanceled {
+		check(err)
+	}
+	return err
+}
+
+func (a *attempt) isForced() bool { return a.spec.GetCheckpoint().GetRestore().GetForce() }
+
 func (a *attempt) mustCancel() bool {
-	return !a.isCanceled && a.tx.Job(a.job.GetId()).GetCancelRequested()
+	return !a.isCanceled && !a.defersCancel && a.tx.Job(a.job.GetId()).GetCancelRequested()
 }
 
 func (a *attempt) failIfCanceled() {

@@ -3,10 +3,12 @@ package sim
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -19,13 +21,21 @@ import (
 
 // This file follows rpc/checkpoint, and the backups of package runner.
 
-// takeCheckpoint takes the job's checkpoint, and outlasts a takeover.
+// takeCheckpoint takes the job's checkpoint, and outlasts a takeover. A restore with force goes on without a volume that
+// has no writer, and so does a backup on the machines after it has waited.
 func takeCheckpoint(a *attempt) (c *checkpointpb.Checkpoint) {
-	check(a.retry(errs.Conflict, time.Minute, func() { c = takeCheckpointOnce(a) }))
+	if a.isForced() {
+		return takeCheckpointOnce(a, true)
+	}
+	err := a.retry(errs.Conflict, time.Minute, func() { c = takeCheckpointOnce(a, false) })
+	if errs.Is(err, errs.Conflict) && a.spec.GetBackup().GetOnMachines() {
+		return takeCheckpointOnce(a, true)
+	}
+	check(err)
 	return c
 }
 
-func takeCheckpointOnce(a *attempt) *checkpointpb.Checkpoint {
+func takeCheckpointOnce(a *attempt, skipsBroken bool) *checkpointpb.Checkpoint {
 	a.failIfCanceled()
 	source := a.world.site(state.CheckpointSource(a.spec))
 	c := a.tx.DraftCheckpoint(project, source.workspace)
@@ -42,24 +52,65 @@ func takeCheckpointOnce(a *attempt) *checkpointpb.Checkpoint {
 			continue
 		}
 		r := writerOf(a.world, v)
-		if r == nil || !a.tx.IsInUse(v) {
+		isBroken := r == nil || !a.tx.IsInUse(v)
+		if isBroken && skipsBroken {
+			saved.Id = ""
+			saved.Failure = "it has no writer"
+			continue
+		}
+		if isBroken {
 			check(errs.New(errs.Conflict, "volume %s has no writer now", v.GetName()))
 		}
 		record.Rounds[v.GetId()] = r.takeRound(a.world)
 		now.data[v.GetName()] = r.files
 	}
 	for _, db := range c.GetDatabases() {
+		db.Lsn = "0/1"
 		now.data[db.GetName()] = a.storage.databases[db.GetRecord().GetId()]
 	}
 	a.storage.instants[c.GetId()] = now
 	a.happen("%s: checkpoint %s has %v", a.name, c.GetId(), now.data)
 	a.call(record)
-	return a.tx.Checkpoint(c.GetId())
+	c = a.tx.Checkpoint(c.GetId())
+	if c.GetKept().GetUndo() {
+		source.restores++
+	}
+	return c
+}
+
+func backUpOnMachines(a *attempt) {
+	c := takeCheckpoint(a)
+	if why := a.storage.instantOf(c).halfness; why != "" {
+		a.violate("backup %s has half a site: %s", c.GetId(), why)
+	}
+	target, _, _ := strings.Cut(c.GetTarget(), ":")
+	for _, v := range c.GetVolumes() {
+		isNeeded := v.GetName() == target || c.GetReason() == backuppb.Reason_REASON_REQUEST
+		if v.GetFailure() != "" && isNeeded {
+			fail("volume %s: %s", v.GetName(), v.GetFailure())
+		}
+	}
+	a.work("complete the archives")
+	switch c.GetReason() {
+	case backuppb.Reason_REASON_SCHEDULE:
+		a.reach("a scheduled backup on the machines")
+	case backuppb.Reason_REASON_REQUEST:
+		a.reach("a requested backup on the machines")
+	}
 }
 
 // backUp goes on after the failure of a volume, and then saves a partial checkpoint.
 func backUp(a *attempt) {
-	c := takeCheckpoint(a)
+	var c *checkpointpb.Checkpoint
+	switch work := a.spec.GetBackup(); {
+	case work.GetOnMachines():
+		backUpOnMachines(a)
+		return
+	case work.GetCopyOf() != "":
+		c = a.tx.CheckpointOf(a.job)
+	default:
+		c = takeCheckpoint(a)
+	}
 	request := &checkpointpb.FinishRequest{Fence: a.fence}
 	var failures []error
 	for _, v := range c.GetVolumes() {
@@ -84,12 +135,15 @@ func backUp(a *attempt) {
 		checkBackup(a.world, a.tx.Checkpoint(c.GetId()))
 	}
 	check(failures...)
+	if c.GetOriginal() != nil {
+		a.reach("the copy of a backup to the bucket")
+	}
 }
 
 func saveVolume(a *attempt, checkpointID, name string) {
 	a.work("save volume " + name)
 	saved := a.tx.Checkpoint(checkpointID).Volume(name)
-	round := handover.FindSnapshot(a.tx.Copies(saved.GetId()), checkpointID).GetRound()
+	round := handover.FindSnapshot(a.tx.Copies(saved.GetId()), saved.GetSnapshotId()).GetRound()
 	r := a.host.replicas[saved.GetId()]
 	if r == nil || !r.has(round) {
 		fail("this machine lacks the snapshot of volume %s", name)
@@ -111,7 +165,7 @@ func dataOfBackup(w *world, c *checkpointpb.Checkpoint) dataset {
 		}
 	}
 	for _, db := range c.GetDatabases() {
-		data[db.GetName()] = w.storage.instants[c.GetId()].data[db.GetName()]
+		data[db.GetName()] = w.storage.instantOf(c).data[db.GetName()]
 	}
 	return data
 }

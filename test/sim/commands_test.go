@@ -34,14 +34,18 @@ func hasMissingVolume(s *site) bool {
 
 func runRollback(p *process, s *site) {
 	spec := s.spec(jobpb.Operation_OPERATION_DATA_ROLLBACK)
-	c := choose(p, "kept checkpoint", state.KeptCheckpoints(p.tx, project, s.workspace))
+	c := choose(p, "kept checkpoint", state.RollbackCheckpoints(p.tx, project, s.workspace))
 	spec.Checkpoint = &jobpb.CheckpointWork{Id: c.GetId()}
 	runJob(p, spec)
 }
 
 func runDestroy(p *process, s *site) { runJob(p, s.spec(jobpb.Operation_OPERATION_DESTROY)) }
 
-func runBackupNow(p *process, s *site) { runJob(p, s.spec(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)) }
+func runBackupNow(p *process, s *site) {
+	spec := s.spec(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)
+	spec.Backup = &jobpb.BackupWork{OnMachines: !p.shape.hasBucket || p.chance(0.2)}
+	runJob(p, spec)
+}
 
 // wholeBackups lists those that a restore chooses from, oldest first.
 func wholeBackups(s *site) []*checkpointpb.Checkpoint {
@@ -80,6 +84,7 @@ func restoreBackup(p *process, s *site, c *checkpointpb.Checkpoint) {
 		Replace:    c.GetWorkspace() == s.workspace && !goesOn && !present.AppsAndData().IsEmpty(),
 		StartEmpty: present.GetRestore().Lacking() != "",
 	}
+	spec.Checkpoint.KeepsPresent = spec.GetCheckpoint().GetReplace() && !present.GetRestore().IsUnfinished()
 	runJob(p, spec)
 }
 
@@ -131,6 +136,7 @@ func runVolumeRemove(p *process, s *site) {
 	v := choose(p, "volume", s.volumes())
 	ask(p, &commandpb.CopiesRemove{Request: &copiespb.RemoveRequest{Project: project, Id: v.GetId()}})
 	s.giveUp(v.GetName(), content{})
+	s.waysBack = nil
 }
 
 // runDatabaseConnect writes rows through a session. As in rpc/exec, that ends as soon as there is an obstacle.

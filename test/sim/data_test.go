@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
@@ -64,14 +66,21 @@ type fetchedFiles struct {
 // storage is all data outside of the machines' stores.
 type storage struct {
 	writes    int
-	rounds    []content          // by their sequence, less 1
-	databases map[string]content // by ID
+	rounds    []content             // by their sequence, less 1
+	databases map[string]content    // by ID
+	archives  map[string][]archived // by the ID of the database, oldest first
 	// spareDatabases has the IDs of those that were made to replace another one.
 	spareDatabases map[string]bool
 	spares         map[spare]fetchedFiles
 	instants       map[string]instant // by checkpoint ID
 	bucket         map[string]content // restic's snapshots, by ID
 	uploads        map[string]content // by the path in the job
+}
+
+// archived is what a database has had from some time on.
+type archived struct {
+	since time.Time
+	rows  content
 }
 
 // instant is what a site was like when a checkpoint was taken.
@@ -84,6 +93,7 @@ type instant struct {
 func newStorage() *storage {
 	return &storage{
 		databases:      map[string]content{},
+		archives:       map[string][]archived{},
 		spareDatabases: map[string]bool{},
 		spares:         map[spare]fetchedFiles{},
 		instants:       map[string]instant{},
@@ -99,6 +109,32 @@ func (s *storage) newWrite() (c content) {
 		c[s.writes/64] = 1 << (s.writes % 64)
 	}
 	return c
+}
+
+// instantOf also finds the instant that a copy shares with its original.
+func (s *storage) instantOf(c *checkpointpb.Checkpoint) instant {
+	return s.instants[cmp.Or(c.GetOriginal().GetId(), c.GetId())]
+}
+
+func (s *storage) setRows(databaseID string, rows content) {
+	s.databases[databaseID] = rows
+	s.archives[databaseID] = append(s.archives[databaseID], archived{time.Now(), rows})
+}
+
+// rowsBefore returns what a restore gets from the archives of a database and of its predecessors.
+func (s *storage) rowsBefore(db *databasepb.Database, at time.Time) (rows content) {
+	id := db.GetId()
+	for _, earlier := range slices.Backward(db.GetSpec().GetOrigin().GetPredecessors()) {
+		if !at.After(earlier.GetUntil().AsTime()) {
+			id = earlier.GetDatabaseId()
+		}
+	}
+	for i, entry := range s.archives[id] {
+		if i == 0 || entry.since.Before(at) {
+			rows = entry.rows
+		}
+	}
+	return rows
 }
 
 func (s *storage) filesOf(round *copiespb.Round) content {
@@ -125,6 +161,10 @@ type site struct {
 	mayAbandon      bool
 	isHalfDestroyed bool
 	isImporting     bool // a command of the user is at it
+	// revertedRows has what the new versions of reverted updates have written to the database.
+	revertedRows content
+	restores     int       // how many checkpoints restores and rollbacks have taken
+	waysBack     []wayBack // the user has deleted nothing that they need
 }
 
 // replacement is the data that a restore, a revert, a rollback, a fork or an import is to leave.
@@ -201,7 +241,7 @@ func (s *site) read(part string) (_ content, isKnown bool) {
 // write adds to a part without waiting for a copy. It reports false if the part takes no writes now.
 func (s *site) write(part string, writes content) bool {
 	if db := s.database(part); db != nil {
-		s.w.storage.databases[db.GetId()] = s.w.storage.databases[db.GetId()].with(writes)
+		s.w.storage.setRows(db.GetId(), s.w.storage.databases[db.GetId()].with(writes))
 		return true
 	}
 	r := writerOf(s.w, s.volume(part))

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -10,7 +11,6 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
-	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -25,7 +25,7 @@ func spareName(name, id string) string { return name + "-r" + strings.ToLower(id
 func createDatabase(a *attempt, name string, spec *databasepb.Spec, data content) *databasepb.Database {
 	replaces := spec.GetOrigin().GetName() != "" && spec.GetOrigin().GetName() != name
 	spec.Engine = "postgres"
-	spec.BackupKeep = durationpb.New(backup.Keep)
+	spec.BackupKeep = durationpb.New(24 * time.Hour) // Backups on the machines need more.
 	spec.Disposable = a.tx.IsDisposable(project, a.site.workspace)
 	spec.Placement = &databasepb.Placement{Swarm: "swarm", Members: []*databasepb.Member{{Name: name, Host: "elsewhere"}}}
 	id := ids.New()
@@ -38,14 +38,14 @@ func createDatabase(a *attempt, name string, spec *databasepb.Spec, data content
 	a.storage.spareDatabases[id] = replaces
 	err := try(func() {
 		a.work("create database " + name)
-		a.storage.databases[id] = data
+		a.storage.setRows(id, data)
 		changeDatabase(a, id, func(db *databasepb.Database) { db.State = databasepb.State_STATE_READY })
 	})
 	if err != nil {
 		check(err, try(func() { destroyDatabase(a, a.tx.Database(id)) }))
 	}
 	// The server of the primary makes the first backup at once.
-	if location := a.tx.Database(id).GetSpec().Location(); location != "" {
+	if location := a.tx.Database(id).GetSpec().Location(); !spec.GetDisposable() {
 		check(a.send(a.name, commandpb.NodeTokenID(a.host.name), &commandpb.DatabaseReport{Id: id, Full: true, Location: location}))
 	}
 	return a.tx.Database(id)
@@ -60,6 +60,7 @@ func changeDatabase(a *attempt, id string, change func(*databasepb.Database)) {
 func beginDestroying(a *attempt, db *databasepb.Database) {
 	if a.tx.Database(db.GetId()).GetState() != databasepb.State_STATE_DESTROYING {
 		changeDatabase(a, db.GetId(), func(db *databasepb.Database) { db.State = databasepb.State_STATE_DESTROYING })
+		checkMayDestroy(a, db)
 	}
 }
 
@@ -75,7 +76,15 @@ func destroyNamedDatabase(a *attempt) {
 	if db == nil {
 		fail("there is no such database")
 	}
+	isByUser := a.job.GetCreatedBy() != ""
+	beginDestroying(a, db)
+	if isByUser {
+		a.site.waysBack = nil
+	}
 	destroyDatabase(a, db)
+	if !isByUser && db.GetKeptFor() != "" {
+		a.reach("the end of a database with its backup")
+	}
 }
 
 // readyDatabase returns the database with a name if it has data. It removes what an interrupted job has left there.

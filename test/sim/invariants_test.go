@@ -2,16 +2,20 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/backup"
 )
 
 // This file has the invariants of docs/contributing/architecture.md that the control plane can show.
@@ -27,6 +31,7 @@ func checkInvariants(w *world) {
 		checkHold(s)
 		checkAppsHaveWholeSite(s)
 		checkAcknowledged(s)
+		checkWaysBack(s)
 	}
 }
 
@@ -153,6 +158,7 @@ func checkHold(s *site) {
 
 // checkReverted checks that visitors see nothing of an update that has failed.
 func checkReverted(s *site) {
+	s.revertedRows = s.revertedRows.with(s.migration[databaseName])
 	for _, part := range s.migration.parts() {
 		if present, _ := s.read(part); present.overlaps(s.migration[part]) {
 			s.w.violate("%s of workspace %s has %v of a reverted update", part, s.workspace, s.migration[part])
@@ -196,7 +202,7 @@ func checkBackup(w *world, c *checkpointpb.Checkpoint) {
 	if c == nil || c.GetPartial() {
 		return
 	}
-	then := w.storage.instants[c.GetId()]
+	then := w.storage.instantOf(c)
 	if then.halfness != "" {
 		w.violate("backup %s has half a site: %s", c.GetId(), then.halfness)
 	}
@@ -206,6 +212,87 @@ func checkBackup(w *world, c *checkpointpb.Checkpoint) {
 			w.violate("backup %s lacks the acknowledged %v of %s", c.GetId(), lost, part)
 		}
 	}
+}
+
+// wayBack is the checkpoint from before a restore or a rollback, with which the user was told to undo it.
+type wayBack struct {
+	*checkpointpb.Checkpoint
+	number int // among the restores of its site, from 1
+}
+
+// promiseWayBack checks that a checkpoint has all that was acknowledged, and expects it to stay.
+func promiseWayBack(s *site, c *checkpointpb.Checkpoint) {
+	then := s.w.storage.instantOf(c)
+	for _, part := range then.data.parts() {
+		if lost := then.acknowledged[part].without(then.data[part]); !lost.isEmpty() {
+			s.w.violate("the backup from before a restore lacks the acknowledged %v of %s", lost, part)
+		}
+	}
+	isRemoved := func(v *checkpointpb.Volume) bool { return v.GetId() != s.volume(v.GetName()).GetId() }
+	if !slices.ContainsFunc(c.GetVolumes(), isRemoved) {
+		s.waysBack = append(s.waysBack, wayBack{c, s.restores})
+	}
+}
+
+// checkWaysBack checks that the last five restores of a site, and its first one, can be undone for a week.
+func checkWaysBack(s *site) {
+	const undoable = 5
+	for _, way := range s.waysBack {
+		isDisplaced := way.number > 1 && s.restores-way.number >= undoable
+		if isDisplaced || time.Since(way.GetTakenAt().AsTime()) > backup.KeepRequested {
+			continue
+		}
+		if why := obstacleOf(s.w, way.Checkpoint); why != "" {
+			s.w.violate("workspace %s cannot return to %s, from before a restore: %s", s.workspace, way.GetId(), why)
+		}
+	}
+}
+
+// obstacleOf says why a kept checkpoint cannot bring back the data of its instant, or returns "".
+func obstacleOf(w *world, c *checkpointpb.Checkpoint) string {
+	if w.tx.Checkpoint(c.GetId()) == nil {
+		return "it no longer exists"
+	}
+	for _, v := range c.GetVolumes() {
+		round := handover.FindSnapshot(w.tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound()
+		if v.GetId() != "" && (round == nil || w.storage.filesOf(round) != w.storage.instantOf(c).data[v.GetName()]) {
+			return "volume " + v.GetName() + " no longer has its files"
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		if why := w.tx.DatabaseObstacle(c, db, time.Now()); why != "" && !db.GetRecord().GetSpec().GetDisposable() {
+			return why
+		}
+	}
+	return ""
+}
+
+// checkMayDestroy checks that only the user destroys the database of the apps, or one that a backup keeps. A revert also
+// destroys the database whose archives its successor has inherited.
+func checkMayDestroy(a *attempt, db *databasepb.Database) {
+	operation := a.spec.GetOperation()
+	isAskedFor := operation == jobpb.Operation_OPERATION_WORKSPACE_DESTROY ||
+		(operation == jobpb.Operation_OPERATION_DATABASE_DESTROY && a.job.GetCreatedBy() != "")
+	isReverted := updateOf(a).HasFailed() && updateOf(a).GetCheckpointId() == db.GetKeptFor()
+	switch {
+	case isAskedFor || db.GetState() != databasepb.State_STATE_READY:
+	case db.Name() == databaseName:
+		a.violate("%s destroys the database that the app uses", a.name)
+	case a.tx.Checkpoint(db.GetKeptFor()) != nil && !isReverted:
+		a.violate("%s destroys database %s, which backup %s keeps", a.name, db.Name(), db.GetKeptFor())
+	}
+}
+
+// checkFollowsSuccess checks that a job which follows another one runs only if that has succeeded.
+func checkFollowsSuccess(a *attempt) {
+	earlier := a.tx.Job(a.spec.GetAfter())
+	if earlier == nil {
+		return
+	}
+	if earlier.GetState() != jobpb.State_STATE_SUCCEEDED {
+		a.violate("%s runs, although job %s is in %s", a.name, earlier.GetId(), earlier.GetState())
+	}
+	a.reach("a job after another one")
 }
 
 // checkOneWriter checks that no other machine has writable files of the generation that a machine opens.

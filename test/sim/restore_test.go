@@ -19,6 +19,9 @@ import (
 
 // restoreOf returns the restore on which a job or its part works, and the backup.
 func restoreOf(a *attempt) (*projectpb.Restore, *checkpointpb.Checkpoint) {
+	if a.tx.WholeOf(a.job).RollsBackData() {
+		return restoreInPlaceOf(a)
+	}
 	r := a.tx.RestoreMadeBy(a.job)
 	c := a.tx.Checkpoint(r.GetCheckpointId())
 	if r == nil || (c == nil && r.GetPhase() != projectpb.Restore_PHASE_DONE) {
@@ -71,6 +74,9 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 			fetchDatabase(a, r, saved, data[saved.GetName()])
 		}
 		forVolumes(jobpb.CheckpointWork_STEP_FETCH)
+		if r.GetPhase() == projectpb.Restore_PHASE_FETCHING && a.spec.GetCheckpoint().GetKeepsPresent() {
+			keepPresent(a)
+		}
 		advanceRestore(a, &workspacepb.AdvanceRequest{Phase: projectpb.Restore_PHASE_INCOMPLETE})
 		awaitReaders(a)
 		destroyApps(a)
@@ -92,6 +98,16 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 	for part, writes := range data {
 		a.site.acknowledge(part, writes)
 	}
+}
+
+// keepPresent takes a kept checkpoint. Only "waypoint restore" without force depends on it.
+func keepPresent(a *attempt) {
+	if a.spec.GetCheckpoint().GetRestore() == nil || a.isForced() {
+		_ = try(func() { takeCheckpointOnce(a, false) })
+		return
+	}
+	promiseWayBack(a.site, takeCheckpoint(a))
+	a.reach("the backup before a restore in steps")
 }
 
 // awaitReaders waits for the jobs that use the workspace's volumes beside this one.
@@ -165,7 +181,11 @@ func installVolume(a *attempt, r *projectpb.Restore, fetched spare) {
 	}
 	if present := presentVolume(a.site, name); present != nil {
 		v := awaitWriter(a, present.GetId())
-		takeSnapshot(a, v.GetId(), &copiespb.Snapshot{Id: r.GetId(), Kind: copiespb.Snapshot_KIND_RESTORE})
+		if a.tx.WholeOf(a.job).RollsBackData() { // The update's checkpoint has the present files.
+			confirmFiles(a, v.GetId())
+		} else {
+			takeSnapshot(a, v.GetId(), &copiespb.Snapshot{Id: r.GetId(), Kind: copiespb.Snapshot_KIND_RESTORE})
+		}
 		a.work("clear volume " + name)
 		ownFiles(a, v).files = content{}
 		a.pause()

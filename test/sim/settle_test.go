@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
+	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 	"waypoint/internal/task"
 )
@@ -38,16 +40,32 @@ func settle(p *process) {
 	}
 	awaitBackupOf(p, main)
 	awaitRest(p)
-	if len(leftovers(p.world)) == 0 {
+	// Spares and half-filled volumes go when they are old, and the databases that restores have replaced after a week.
+	passDays(p, spareLifetime, leftovers)
+	passDays(p, backup.KeepRequested, keptDatabases)
+}
+
+// passDays lets the clock jump if something is left, which must then go. Nothing may run at that time.
+func passDays(p *process, days time.Duration, left func(*world) []string) {
+	if len(left(p.world)) == 0 {
 		return
 	}
-	// Spares and half-filled volumes go when they are old. Nothing runs now, so the clock can jump.
-	p.tracef("days pass, with %q", leftovers(p.world))
-	_ = task.Sleep(p.ctx, spareLifetime)
-	isClean := func() bool { return business(p.world) == "" && len(leftovers(p.world)) == 0 }
+	p.tracef("days pass, with %q", left(p.world))
+	_ = task.Sleep(p.ctx, days)
+	isClean := func() bool { return business(p.world) == "" && len(left(p.world)) == 0 }
 	if !p.waitUntil(patience, isClean) {
-		fail("days later, the cluster still has %q", leftovers(p.world))
+		fail("days later, the cluster still has %q", left(p.world))
 	}
+}
+
+// keptDatabases names the databases of the main workspace that end with backups.
+func keptDatabases(w *world) (names []string) {
+	for _, db := range w.site(mainWorkspace).databases() {
+		if state.IsKeptForBackup(db) {
+			names = append(names, db.Name())
+		}
+	}
+	return names
 }
 
 // awaitRest waits until the cluster does nothing by itself. It resumes a machine that stays drained.
@@ -114,8 +132,14 @@ func finishOperations(p *process, s *site) {
 // awaitBackupOf waits until the schedule has saved all that a site has now.
 func awaitBackupOf(p *process, s *site) {
 	now := time.Now()
-	isSaved := func() bool { return newestBackup(s).GetTakenAt().AsTime().After(now) }
-	if !p.waitUntil(2*backup.Every, isSaved) {
+	isSaved := func() bool {
+		newest := newestBackup(s)
+		if !p.shape.hasBucket {
+			newest = cmp.Or(state.KeptCheckpoints(p.tx, project, s.workspace)...)
+		}
+		return newest.GetTakenAt().AsTime().After(now)
+	}
+	if !p.waitUntil(2*backup.DefaultEvery, isSaved) {
 		fail("the backups do not go on: %s", p.tx.WorkspaceBackupProblem(p.tx.WorkspaceBackup(project, s.workspace), time.Now()))
 	}
 }
@@ -134,6 +158,9 @@ func leftovers(w *world) (left []string) {
 	for _, c := range w.tx.Checkpoints(project, "") {
 		if c.GetKept().IsOpen() || (c.GetKept() == nil && c.GetSavedAt() == nil) {
 			add("the unfinished checkpoint %s", c.GetId())
+		}
+		if w.shape.hasBucket && c.GetWorkspace() == mainWorkspace && state.AwaitsCopy(w.tx, c) {
+			add("the checkpoint %s, which the bucket lacks", c.GetId())
 		}
 	}
 	for _, v := range w.tx.AllCopies() {

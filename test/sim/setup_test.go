@@ -14,7 +14,7 @@ import (
 	"waypoint/protocol"
 )
 
-// setUp makes a cluster of three machines with a swarm, a bucket, and a project that has nothing yet.
+// setUp makes a cluster of three machines with a swarm, perhaps a bucket, and a project that has nothing yet.
 func setUp(p *process) {
 	first := p.machines[0]
 	check(errorOf(p.apply(p.name, p.wrap(&commandpb.Bootstrap{
@@ -30,9 +30,11 @@ func setUp(p *process) {
 		}
 		register(p, m)
 	}
-	check(p.send(p.name, userToken, &commandpb.BucketSet{Settings: &bucketpb.Settings{
-		Folder: "folder", Store: &backuppb.Store{Bucket: "bucket"}, SealedSecrets: sealed(),
-	}}))
+	if p.shape.hasBucket {
+		check(p.send(p.name, userToken, &commandpb.BucketSet{Settings: &bucketpb.Settings{
+			Folder: "folder", Store: &backuppb.Store{Bucket: "bucket"}, SealedSecrets: sealed(),
+		}}))
+	}
 	check(p.send(p.name, userToken, &commandpb.ProjectApply{Name: project, Apps: []string{app}}))
 	for _, m := range p.machines {
 		m.boot()

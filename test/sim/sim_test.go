@@ -91,6 +91,12 @@ func goals() []string {
 	wanted := []string{
 		"a visitor's write", "a late command", "an atomic update", "the revert of an update", "the test of a backup",
 		"the trial of an import", "the end of an interrupted restore", "the end of an interrupted import",
+		"a scheduled backup on the machines", "a requested backup on the machines", "the copy of a backup to the bucket",
+		"the restore of a site from the machines", "the restore of a volume from the machines",
+		"the restore of a database from the machines", "the restore of a database from its archive",
+		"the restore of a site from the bucket", "the restore of a volume from the bucket", "a restore with force",
+		"the return of a deleted part", "the backup before a restore in steps", "a job after another one",
+		"the end of a database with its backup",
 	}
 	for _, c := range userCommands() {
 		wanted = append(wanted, "waypoint "+c.name)

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -26,20 +27,22 @@ func updateOf(a *attempt) *updatepb.Update { return a.tx.UpdateOf(a.job) }
 
 // atomically holds the workspace while change runs. Unless all of that succeeds, it reverts the update.
 func atomically(a *attempt, change func()) {
-	flushVolumes(a)
+	_ = a.tolerate(func() { flushVolumes(a) }) // The job only warns.
+	var unwell error
 	err := try(func() {
 		beginHold(a)
 		stopApps(a)
 		c := takeCheckpoint(a)
-		awaitCopied(a, c)
+		_ = a.tolerate(func() { awaitCopied(a, c) })
 		advanceUpdate(a, updatepb.Step_STEP_CHANGE)
 		change()
-		startServing(a)
+		unwell = a.tolerate(func() { startServing(a) })
 		flushVolumes(a)
 		advanceUpdate(a, updatepb.Step_STEP_COMMIT)
 		noteCommit(a, c)
 	})
 	if err == nil {
+		check(unwell)
 		return
 	}
 	advanceUpdate(a, updatepb.Step_STEP_FAIL)
@@ -72,6 +75,9 @@ func noteCommit(a *attempt, undo *checkpointpb.Checkpoint) {
 		s.acknowledged[part] = s.acknowledged[part].without(before[part]).with(wanted)
 	}
 	s.endReplacement()
+	if !a.isForced() {
+		promiseWayBack(s, undo)
+	}
 }
 
 // awaitCopied waits until each machine that could take a volume over has its snapshot of a checkpoint.
@@ -113,7 +119,7 @@ func revert(a *attempt) {
 	}
 	if u.GetPhase() == updatepb.Phase_PHASE_REVERTING {
 		stopApps(a)
-		returnData(a, c)
+		returnData(a, keptSource(a, c))
 		advanceUpdate(a, updatepb.Step_STEP_RESTART)
 		a.site.endReplacement()
 	}
@@ -145,42 +151,65 @@ func returnReleases(a *attempt, c *checkpointpb.Checkpoint) bool {
 	return len(c.GetApps()) > 0
 }
 
-// returnData takes the volumes and the databases of a held workspace back to a checkpoint.
-func returnData(a *attempt, c *checkpointpb.Checkpoint) {
-	check(state.CheckSnapshots(a.tx, c))
-	a.site.beginReplacement("the return to checkpoint "+c.GetId(), a.storage.instants[c.GetId()].data)
+// source is what an atomic update takes a workspace back to.
+type source struct {
+	*checkpointpb.Checkpoint
+	data    dataset
+	isWhole bool // its apps come back too, and newer volumes are emptied
+	// forVolumes takes a step for the volumes that come from the bucket. It is nil for a source on the machines.
+	forVolumes func(jobpb.CheckpointWork_Step)
+}
+
+func keptSource(a *attempt, c *checkpointpb.Checkpoint) source {
+	return source{Checkpoint: c, data: a.storage.instantOf(c).data, isWhole: true}
+}
+
+// returnData takes the volumes and the databases of a held workspace back.
+func returnData(a *attempt, from source) {
+	if from.forVolumes == nil {
+		check(state.CheckSnapshots(a.tx, from.Checkpoint))
+	}
+	a.site.beginReplacement("the return to "+from.GetId()+" in update "+updateOf(a).GetId(), from.data)
 	var failures []error
 	for _, v := range a.site.volumes() {
-		snapshotID := c.Volume(v.GetName()).GetSnapshotId()
-		if c.Volume(v.GetName()) == nil {
+		snapshotID := ""
+		switch saved := from.Volume(v.GetName()); {
+		case saved == nil && from.isWhole:
 			snapshotID = v.InitialSnapshot().GetId()
+		case from.forVolumes == nil:
+			snapshotID = saved.GetSnapshotId()
 		}
 		if snapshotID != "" {
 			failures = append(failures, try(func() { returnVolume(a, v, snapshotID) }))
 		}
 	}
-	for _, saved := range c.GetDatabases() {
-		returnDatabase(a, c, saved)
+	if from.forVolumes != nil {
+		a.defersCancel = true // A revert must not begin while a part still replaces files.
+		failures = append(failures, try(func() { from.forVolumes(jobpb.CheckpointWork_STEP_INSTALL) }))
+		a.defersCancel = false
+	}
+	for _, saved := range from.GetDatabases() {
+		returnDatabase(a, from, saved)
 	}
 	check(failures...)
 }
 
-func returnDatabase(a *attempt, c *checkpointpb.Checkpoint, saved *checkpointpb.Database) {
+func returnDatabase(a *attempt, from source, saved *checkpointpb.Database) {
 	name, updateID := saved.GetName(), updateOf(a).GetId()
 	present := a.site.database(name)
 	if present == nil {
 		fail("there is no database %s", name)
 	}
-	isDone := present.IsRestoredBy(wayBackID(updateID, c, name)) && !present.GetRename().GetPending()
-	isUnchanged := present.GetId() == saved.GetRecord().GetId() && !present.GetRename().GetPending() &&
-		a.storage.databases[present.GetId()] == a.storage.instants[c.GetId()].data[name]
+	isDone := present.IsRestoredBy(wayBackID(updateID, from.Checkpoint, name)) && !present.GetRename().GetPending()
+	isUnchanged := saved.GetLsn() != "" && present.GetId() == saved.GetRecord().GetId() && !present.GetRename().GetPending() &&
+		a.storage.databases[present.GetId()] == from.data[name]
 	if !isDone && !isUnchanged {
-		successor := fetchWayBack(a, c, name, updateID)
+		successor := fetchWayBack(a, from, saved, updateID)
 		replaceDatabase(a, present, successor)
 		startRenamed(a, successor.GetId())
 	}
 	for _, db := range a.site.databases() {
-		isUndone := c.GetJobId() == updateID && db.GetId() == saved.GetRecord().GetId()
+		isUndone := from.GetJobId() == updateID && db.GetId() == saved.GetRecord().GetId()
 		if db.Name() != name && (isUndone || db.IsMadeBy(updateID+"/"+name)) {
 			destroyDatabase(a, db)
 		}
@@ -191,19 +220,34 @@ func wayBackID(updateID string, c *checkpointpb.Checkpoint, name string) string 
 	return updateID + "/" + name + "/" + c.GetId()
 }
 
-// fetchWayBack returns a spare database with the data of a checkpoint.
-func fetchWayBack(a *attempt, c *checkpointpb.Checkpoint, name, updateID string) *databasepb.Database {
-	restoreID := wayBackID(updateID, c, name)
+// fetchWayBack returns a spare database with the data of a source. That of a revert inherits the archives.
+func fetchWayBack(a *attempt, from source, saved *checkpointpb.Database, updateID string) *databasepb.Database {
+	name := saved.GetName()
+	origin := &databasepb.Origin{Name: name, RestoreId: wayBackID(updateID, from.Checkpoint, name)}
+	isRevert := from.GetJobId() == updateID
 	for _, db := range a.site.databases() {
-		if c.GetJobId() != updateID && db.IsRestoredBy(restoreID) && db.GetRename() == nil {
+		if !isRevert && db.IsRestoredBy(origin.GetRestoreId()) && db.GetRename() == nil {
 			return db
 		}
 	}
-	spec := &databasepb.Spec{Replaced: true, Origin: &databasepb.Origin{Name: name, RestoreId: restoreID}}
-	return createDatabase(a, spareName(name, ids.New()), spec, a.storage.instants[c.GetId()].data[name])
+	holder := state.ArchiveHolder(a.tx, saved.GetRecord())
+	switch {
+	case holder == nil && saved.GetRepository() == nil:
+		fail("no database has the backups of %s", name)
+	case holder == nil:
+		origin.Store = saved.GetRepository().GetStore()
+	case isRevert:
+		origin.Predecessors = holder.Archives()
+		origin.Predecessors[len(origin.Predecessors)-1].Until = from.GetTakenAt()
+	}
+	return createDatabase(a, spareName(name, ids.New()), &databasepb.Spec{Replaced: true, Origin: origin}, from.data[name])
 }
 
 func rollBackData(a *attempt) {
+	if a.spec.GetCheckpoint().GetRestore() != nil {
+		restoreInPlace(a)
+		return
+	}
 	c := a.tx.Checkpoint(a.spec.GetCheckpoint().GetId())
 	if c == nil {
 		fail("the checkpoint no longer exists")
@@ -214,24 +258,48 @@ func rollBackData(a *attempt) {
 			fail("%s", obstacle)
 		}
 	}
+	goBack(a, keptSource(a, c))
+}
+
+// goBack fetches the data of a source while the apps run, and installs it in an atomic update.
+func goBack(a *attempt, from source) {
 	err := try(func() {
 		dropPrefetched(a)
-		for _, saved := range c.GetDatabases() {
-			fetchWayBack(a, c, saved.GetName(), a.job.GetId())
+		for _, saved := range from.GetDatabases() {
+			fetchWayBack(a, from, saved, a.job.GetId())
+		}
+		if from.forVolumes != nil {
+			from.forVolumes(jobpb.CheckpointWork_STEP_FETCH)
 		}
 		atomically(a, func() {
-			returnData(a, c)
-			if why := a.storage.instants[c.GetId()].halfness; why != "" {
+			giveUpUnsaved(a, from)
+			returnData(a, from)
+			if !from.isWhole {
+				return
+			}
+			if why := a.storage.instantOf(from.Checkpoint).halfness; why != "" {
 				a.violate("a rollback returns to half a site: %s", why)
 			}
-			returnReleases(a, c)
+			_ = a.tolerate(func() { returnReleases(a, from.Checkpoint) })
 		})
-		if len(c.GetApps()) == 0 {
+		if from.isWhole && len(from.GetApps()) == 0 {
 			destroyApps(a)
 		}
 	})
 	dropPrefetched(a)
+	if err != nil && from.forVolumes != nil {
+		_ = try(func() { from.forVolumes(jobpb.CheckpointWork_STEP_DISCARD) }) // The job only warns.
+	}
 	check(err)
+}
+
+// giveUpUnsaved notes that a restore with force replaces volumes which its own checkpoint lacks.
+func giveUpUnsaved(a *attempt, from source) {
+	for _, v := range a.tx.CheckpointOf(a.job).GetVolumes() {
+		if v.GetFailure() != "" && (from.isWhole || from.Volume(v.GetName()) != nil) {
+			a.site.giveUp(v.GetName(), content{})
+		}
+	}
 }
 
 // dropPrefetched destroys the databases that a rollback has fetched, and has not used.

@@ -34,7 +34,12 @@ func userCommands() []userCommand {
 		{"rollback -data", 3, runRollback},
 		{"destroy", 1, runDestroy},
 		{"backup now", 3, runBackupNow},
-		{"backup restore", 4, runBackupRestore},
+		{"restore", 5, func(p *process, s *site) { runRestore(p, s, "") }},
+		{"restore PART", 5, func(p *process, s *site) { runRestore(p, s, pick(p.world, s.parts()...)) }},
+		{"restore VOLUME:PATH", 2, func(p *process, s *site) { runRestore(p, s, pick(p.world, p.shape.volumes...)+":/file") }},
+		{"restore -as", 1, runRestoreBeside},
+		{"workspace destroy, and restore PART", 1, runRestoreOfDeleted},
+		{"backup restore", 3, runBackupRestore},
 		{"backup restore -as", 1, runBackupRestoreBeside},
 		{"import", 3, runImport},
 		{"workspace fork", 2, runFork},
@@ -105,7 +110,11 @@ func startSite(p *process, s *site) {
 	if p.chance(0.8) { // The test of a backup is long, and much the same in each run.
 		ask(p, &commandpb.RestoreTestSet{Project: project, Workspace: s.workspace, Off: true})
 	}
-	p.waitUntil(time.Minute, func() bool { return newestBackup(s) != nil })
+	if p.shape.hasBucket {
+		p.waitUntil(time.Minute, func() bool { return newestBackup(s) != nil })
+	} else {
+		runBackupNow(p, s)
+	}
 }
 
 // ask sends a command of the user, and fails if that is refused.

@@ -124,10 +124,14 @@ func ownFiles(a *attempt, mounted *copiespb.Volume) *replica {
 	return r
 }
 
-// serveUpload writes to a volume for the user. The path in the job's spec stands for the files.
-func serveUpload(a *attempt) {
+// serveFiles writes to a volume for the user. The path in the job's spec stands for the files, unless they come from a
+// backup.
+func serveFiles(a *attempt) {
 	name := a.spec.GetVolume()
 	files := a.storage.uploads[a.spec.GetFiles().GetPath()]
+	if a.spec.GetFiles().GetRestore() != nil {
+		files = filesToRestore(a)
+	}
 	if a.site.volume(name) == nil {
 		fail("there is no volume %s", name)
 	}

@@ -26,7 +26,13 @@ func forkWorkspace(a *attempt) {
 	// Until there is a checkpoint, nobody knows what the fork is to have. It certainly lacks a new write.
 	a.site.beginReplacement("the fork", dataset{"the data of its source": a.storage.newWrite()})
 	a.call(&commandpb.ForkCopy{})
-	c := takeCheckpoint(a)
+	keptID := a.spec.GetFork().GetCheckpointId()
+	c := a.tx.Checkpoint(keptID)
+	if keptID == "" {
+		c = takeCheckpoint(a)
+	} else if c == nil {
+		fail("the checkpoint no longer exists")
+	}
 	source := a.storage.instants[c.GetId()]
 	isTrial := a.spec.GetImport() != nil // A trial starts on files that were copied while they changed.
 	if source.halfness == "" || isTrial {
@@ -41,13 +47,17 @@ func forkWorkspace(a *attempt) {
 	}
 	for _, name := range a.shape.volumes {
 		hasSource := a.tx.Project(project).Volume(c.GetWorkspace(), name) != nil
-		if hasSource && presentVolume(a.site, name) == nil {
+		isInSource := keptID == "" || c.Volume(name).GetId() != ""
+		if hasSource && isInSource && presentVolume(a.site, name) == nil {
 			a.site.replacement.wanted[name] = source.data[name]
 			forkVolume(a, name, c.Volume(name).GetSnapshotId())
 		}
 	}
 	a.call(&commandpb.ForkFinish{})
 	a.site.endReplacement()
+	if keptID != "" && len(c.GetApps()) > 0 {
+		deploy(a)
+	}
 }
 
 // forkVolume outlasts a move or a takeover of the source.
@@ -59,6 +69,7 @@ func forkVolume(a *attempt, name, snapshotID string) {
 
 func destroyWorkspace(a *attempt) {
 	s := a.site
+	s.waysBack = nil
 	destroyApps(a)
 	for _, db := range s.databases() {
 		beginDestroying(a, db)

@@ -44,10 +44,11 @@ type world struct {
 	hasMoved  bool // something has happened in this round
 }
 
-// shape is the data that the project file asks for.
+// shape is the data that the project file asks for, and where its backups go.
 type shape struct {
 	volumes     []string
 	hasDatabase bool
+	hasBucket   bool // the cluster has one
 }
 
 // result is what a run has shown.
@@ -74,7 +75,8 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 		isTraced: o.isTraced,
 	}
 	w.shape = shape{volumes: []string{"files", "media"}[:1+w.random.IntN(2)], hasDatabase: w.chance(0.7)}
-	w.tracef("the project has the volumes %v; a database: %t", w.shape.volumes, w.shape.hasDatabase)
+	w.shape.hasBucket = w.chance(0.75)
+	w.tracef("the project has the volumes %v; a database: %t; a bucket: %t", w.shape.volumes, w.shape.hasDatabase, w.shape.hasBucket)
 	for _, name := range []string{"a", "b", "c"} {
 		w.machines = append(w.machines, newMachine(w, name))
 	}
