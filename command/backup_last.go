@@ -22,6 +22,7 @@ type lastBackup struct {
 
 	target     string // a volume or a database; empty for whole workspaces
 	hasBucket  bool
+	unknown    error                           // why it is not known whether there is a bucket
 	workspaces []*checkpointpb.WorkspaceStatus // that get a backup
 	waysBack   []string                        // a command for each backup that was made
 }
@@ -34,11 +35,14 @@ func lastBackupFlag(f *cli.Flags, opts *jobFlags) *lastBackup {
 }
 
 // plan finds the workspaces that get a backup: the named one, or all of the project for "". It returns a sentence for
-// the command's question. After an error nothing is known, and no backup is made.
+// the command's question. After an error nothing is known, and take fails.
 func (l *lastBackup) plan(ctx context.Context, cc cli.Conn, project, workspace, target string) string {
 	l.target = target
 	status, err := checkpointpb.NewBackupServiceClient(cc).Status(ctx, &checkpointpb.StatusRequest{Project: project, Workspace: workspace})
 	if err != nil {
+		if !errs.Is(err, errs.Unimplemented) && !l.skipped { // Servers before release 0.4 have no bucket.
+			l.unknown = err
+		}
 		return "No last backup is made."
 	}
 	l.hasBucket = status.GetLocation() != ""
@@ -61,6 +65,10 @@ func (l *lastBackup) plan(ctx context.Context, cc cli.Conn, project, workspace, 
 // take makes the backups. If one fails, a user who has answered the question is asked again. One who has answered in
 // advance only gets a warning, so that a bucket which is away stops no script.
 func (l *lastBackup) take(ctx context.Context, env *cli.Env, cc cli.Conn, isApproved bool) error {
+	if l.unknown != nil {
+		return fmt.Errorf("nothing was deleted, because it is not known whether a last backup can be made: %w; "+
+			"try again, or add -no-backup", l.unknown)
+	}
 	opts, aside := asideFlags(l.opts, env)
 	for _, w := range l.workspaces {
 		name := output.Escape(inWorkspace(w.GetProject(), w.GetWorkspace()))

@@ -30,6 +30,7 @@ type restoreJobs struct {
 	target string // as the user has named it
 
 	submitted []string // the IDs of the plan's first jobs
+	wasBroken bool     // an app was down before the restore, so only force can return to that state
 }
 
 // submitAll queues all jobs at once, so that the cluster runs one after the other.
@@ -48,6 +49,13 @@ func (r *restoreJobs) submitAll(ctx context.Context) error {
 
 // runAll follows one job after the other, and says how to undo the result.
 func (r *restoreJobs) runAll(ctx context.Context) error {
+	if r.target == "" && r.plan.GetQuestion() != "" {
+		request := &deploymentpb.StatusRequest{App: r.sel.Ref()}
+		status, _ := deploymentpb.NewDeploymentServiceClient(r.cc).Status(ctx, request) // Only the advice depends on it.
+		r.wasBroken = slices.ContainsFunc(status.GetApps(), func(app *deploymentpb.AppStatus) bool {
+			return app.GetReleased() != nil && app.GetReleased().GetId() == app.GetDeployment().GetId() && !app.GetHealthy()
+		})
+	}
 	for _, spec := range r.plan.GetJobs() {
 		if err := r.runOne(ctx, spec); err != nil {
 			return r.explain(ctx, spec, err)
@@ -117,6 +125,9 @@ func (r *restoreJobs) findUndo(ctx context.Context) string {
 	b := backupOfJobs(ctx, r.env, r.cc, r.sel, backuppb.Reason_REASON_RESTORE, r.submitted...)
 	if b == nil {
 		return ""
+	}
+	if r.wasBroken {
+		return restoreCall(r.sel, "-force "+b.GetId(), r.target)
 	}
 	return restoreCall(r.sel, b.GetId(), r.target)
 }

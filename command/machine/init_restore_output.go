@@ -138,6 +138,10 @@ func (r *restoreOutput) showSites(w io.Writer) {
 		if site.NewestChanges {
 			notes = append(notes, "The databases of "+name+" also have all later changes that were saved.")
 		}
+		if site.ForLaterRows != "" {
+			notes = append(notes, "Later rows of "+name+" are left out, so that they match the files. "+
+				"To get those that the bucket has, run before anybody writes: "+site.ForLaterRows)
+		}
 		if site.Problem != "" {
 			notes = append(notes, name+": "+site.Problem)
 		}

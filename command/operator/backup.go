@@ -272,7 +272,7 @@ func (r *BackupResult) Show(w io.Writer) {
 	w = output.Escaping(w)
 	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
 	if r.Every != "" {
-		fmt.Fprintf(w, "Each workspace gets one every %s, and no project keeps them for less than %s.\n", r.Every, r.MinKeep)
+		fmt.Fprintf(w, "Each workspace gets one every %s. No project file lets these expire within %s.\n", r.Every, r.MinKeep)
 	}
 	if r.RecoveryFile == "" {
 		return

@@ -119,12 +119,26 @@ func (p *planner) choose(what string, hasTarget func(*entry) bool) (*entry, erro
 	case err != nil:
 		return nil, err
 	case e == nil:
+		p.sayJustAfter(hasTarget)
 		return p.newest(hasTarget), nil
 	case !hasTarget(e):
 		return nil, errs.New(errs.NotFound, `backup %s cannot bring back %s%s: see "waypoint backup list"`,
 			e.GetId(), what, prefixed(", because ", e.GetObstacle()))
 	}
 	return e, nil
+}
+
+// sayJustAfter names a backup in the rest of the minute that the user has typed, who may know it as that of this minute.
+func (p *planner) sayJustAfter(hasTarget func(*entry) bool) {
+	if p.req.GetAt() == nil || !p.until.Equal(p.until.Truncate(time.Minute)) {
+		return
+	}
+	for _, e := range slices.Backward(p.entries) {
+		if !p.isCandidate(e) && hasTarget(e) && e.time().Sub(p.until) < time.Minute {
+			p.say("Backup %s is of %s, just after that time. To take it, name its ID.", e.GetId(), p.timeText(e.time()))
+			return
+		}
+	}
 }
 
 // chooseForSite is choose for the whole workspace. Unless the request names a backup, it prefers one that has apps and

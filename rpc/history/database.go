@@ -17,6 +17,9 @@ import (
 	"waypoint/internal/ids"
 )
 
+// databasePlanner plans for one database.
+type databasePlanner struct{ *planner }
+
 // databaseSource is what a database comes back from: a backup of the workspace, or a time in an archive.
 type databaseSource struct {
 	entry  *entry               // nil for a time in an archive
@@ -49,7 +52,7 @@ func (p *planner) archiveAt(name string, at time.Time) (*databasepb.Database, ti
 	return nil, at
 }
 
-func (p *planner) chooseForDatabase(name string) (databaseSource, error) {
+func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) {
 	hasDatabase := func(e *entry) bool { return slices.Contains(e.GetDatabases(), name) }
 	e, err := p.choose("database "+name, hasDatabase)
 	if err != nil {
@@ -87,7 +90,7 @@ func (p *planner) chooseForDatabase(name string) (databaseSource, error) {
 }
 
 // planDatabase plans the restore of one database.
-func (p *planner) planDatabase(name string) error {
+func (p databasePlanner) planDatabase(name string) error {
 	source, err := p.chooseForDatabase(name)
 	if err != nil {
 		return err
@@ -123,11 +126,12 @@ func (p *planner) planDatabase(name string) error {
 	default:
 		p.addFramed(e.saved.GetId(), &jobpb.RestoreWork{Database: name, FromBucket: true})
 	}
+	p.sayHistoryEnds(name)
 	return nil
 }
 
 // addDatabaseCopy appends the job that makes a new database with earlier data of the named one.
-func (p *planner) addDatabaseCopy(name, as string, source databaseSource) error {
+func (p databasePlanner) addDatabaseCopy(name, as string, source databaseSource) error {
 	work := &jobpb.DatabaseWork{Name: source.holder.Name(), As: as, At: timestamppb.New(source.at)}
 	if source.holder == nil {
 		if p.database(name) == nil {
@@ -141,7 +145,7 @@ func (p *planner) addDatabaseCopy(name, as string, source databaseSource) error 
 }
 
 // planRedis plans a copy that takes the database's place. An atomic update could not bring the present data back.
-func (p *planner) planRedis(name string, source databaseSource) error {
+func (p databasePlanner) planRedis(name string, source databaseSource) error {
 	const maxStem = 12
 	stem := name[:min(len(name), maxStem)]
 	id := strings.ToLower(ids.New())

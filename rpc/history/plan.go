@@ -48,18 +48,16 @@ func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 	var err error
 	switch {
 	case req.GetTarget() == "":
-		err = p.planSite()
+		err = sitePlanner{p}.planSite()
 	case isVolume && hasPath && path != "":
-		err = p.planFiles(name, path)
-	case isVolume && (hasPath || !isDatabase):
-		err = p.planVolume(name)
-	case isVolume && w.present.Database(name) == nil:
-		err = p.planVolume(name)
+		err = volumePlanner{p}.planFiles(name, path)
+	case isVolume && (hasPath || w.present.Database(name) == nil):
+		err = volumePlanner{p}.planVolume(name)
 	case isDatabase && !hasPath:
 		if isVolume {
 			p.say("This is the database %s. For the volume of that name, write %q.", name, name+":")
 		}
-		err = p.planDatabase(name)
+		err = databasePlanner{p}.planDatabase(name)
 	default:
 		err = errs.New(errs.NotFound, `workspace %s has no such volume or database as %q, and no backup of one: `+
 			`see "waypoint volume list" and "waypoint database list"`, w.Workspace, name)
@@ -182,13 +180,34 @@ func (p *planner) addFramed(sourceID string, work *jobpb.RestoreWork) {
 		return
 	}
 	p.say(framed)
-	p.sayKept()
+	p.sayKept(true)
 	p.plan.ForceAdvice = "If the present state cannot be saved, or a restored app does not start, add -force: " +
 		"the restore then goes on all the same."
 }
 
-func (p *planner) sayKept() {
+// sayKept says that the present state becomes a backup, and which one from before an earlier restore that pushes out.
+func (p *planner) sayKept(onMachines bool) {
 	p.say("The present state becomes a backup first, so you can undo this for %s.", amount.Span(backup.KeepRequested))
+	var earlier []*entry
+	times := []time.Time{p.now}
+	for _, e := range p.entries {
+		if onMachines && e.kept.GetReason() == backuppb.Reason_REASON_RESTORE {
+			earlier = append(earlier, e)
+			times = append(times, e.time())
+		}
+	}
+	for i, stays := range backup.StillRequested(times, p.now)[1:] {
+		if !stays {
+			p.say("That pushes out backup %s of %s, from before an earlier restore.", earlier[i].GetId(), p.timeText(earlier[i].time()))
+		}
+	}
+}
+
+// sayHistoryEnds warns that the earlier times of a replaced database end with it, unless a bucket has them.
+func (p *planner) sayHistoryEnds(name string) {
+	if db := p.database(name); db != nil && db.GetSpec().Location() == "" && !p.req.GetForce() {
+		p.say("The replaced database %s ends with the backup of the present state. Without a bucket, its own backups end with it.", name)
+	}
 }
 
 // addBackup appends the job that keeps the present state, for a restore that does not do so itself.
@@ -200,7 +219,7 @@ func (p *planner) addBackup(onMachines bool, target string) {
 	}
 	work := &jobpb.BackupWork{Reason: backuppb.Reason_REASON_RESTORE, OnMachines: onMachines, Target: target}
 	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_BACKUP).Backup = work
-	p.sayKept()
+	p.sayKept(onMachines)
 	p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
 }
 

@@ -14,8 +14,11 @@ import (
 	"waypoint/rpc/names"
 )
 
+// sitePlanner plans for a whole workspace.
+type sitePlanner struct{ *planner }
+
 // planSite plans the restore of the whole workspace.
-func (p *planner) planSite() error {
+func (p sitePlanner) planSite() error {
 	unfinished := p.tx.WorkspaceRestore(p.Project, p.Workspace)
 	if !unfinished.IsUnfinished() || p.req.GetAs() != "" {
 		unfinished = nil
@@ -52,6 +55,9 @@ func (p *planner) planSite() error {
 		p.sayChanges(r)
 		p.sayLaterRows(c)
 		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved})
+		for _, name := range r.GetDatabases() {
+			p.sayHistoryEnds(name)
+		}
 		if e.saved != nil && !p.req.GetForce() {
 			p.plan.ForceAdvice = "If the present state cannot be saved, or a restored app does not start, add -force: " +
 				"the restore then destroys the apps, replaces the data, and deploys the apps of the backup."
@@ -63,7 +69,7 @@ func (p *planner) planSite() error {
 }
 
 // whyInSteps says why a saved checkpoint cannot be restored within an atomic update, or returns "".
-func (p *planner) whyInSteps(r *checkpointpb.Rollback) string {
+func (p sitePlanner) whyInSteps(r *checkpointpb.Rollback) string {
 	c := r.GetCheckpoint()
 	switch {
 	case p.req.GetForce():
@@ -102,7 +108,7 @@ func (p *planner) whyInSteps(r *checkpointpb.Rollback) string {
 }
 
 // sayChanges says which versions come back, which writes are dropped, and what stays.
-func (p *planner) sayChanges(r *checkpointpb.Rollback) {
+func (p sitePlanner) sayChanges(r *checkpointpb.Rollback) {
 	c := r.GetCheckpoint()
 	if len(r.GetApps()) > 0 {
 		p.say("Apps: %s.", strings.Join(r.GetApps(), "; "))
@@ -131,7 +137,7 @@ func (p *planner) sayChanges(r *checkpointpb.Rollback) {
 }
 
 // sayLaterRows says how to get the rows between a backup and the time that the user has asked for.
-func (p *planner) sayLaterRows(c *checkpointpb.Checkpoint) {
+func (p sitePlanner) sayLaterRows(c *checkpointpb.Checkpoint) {
 	if p.req.GetAt() == nil || p.until.Sub(c.GetTakenAt().AsTime()) < time.Second {
 		return
 	}
@@ -145,7 +151,7 @@ func (p *planner) sayLaterRows(c *checkpointpb.Checkpoint) {
 }
 
 // planSteps plans the restore that destroys the apps, replaces the data, and deploys the apps of the backup.
-func (p *planner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
+func (p sitePlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
 	c := r.GetCheckpoint()
 	work := p.stepsWork(c)
 	goesOn := unfinished.GetCheckpointId() == c.GetId()
@@ -167,13 +173,13 @@ func (p *planner) planSteps(r *checkpointpb.Rollback, reason string, unfinished 
 	case needsBucket:
 		p.addBackup(false, "")
 	default:
-		p.sayKept()
+		p.sayKept(true)
 		p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
 	}
 	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = work
 }
 
-func (p *planner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
+func (p sitePlanner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
 	return &jobpb.CheckpointWork{
 		Id:               c.GetId(),
 		Exact:            true,
@@ -185,7 +191,7 @@ func (p *planner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
 }
 
 // sayLeftOut says what a saved checkpoint does not bring back.
-func (p *planner) sayLeftOut(c *checkpointpb.Checkpoint) {
+func (p sitePlanner) sayLeftOut(c *checkpointpb.Checkpoint) {
 	if len(c.GetLeftOut()) > 0 && !c.GetPartial() {
 		p.say("The backup leaves out: %s.", strings.Join(c.GetLeftOut(), "; "))
 	}
@@ -200,7 +206,7 @@ func (p *planner) sayLeftOut(c *checkpointpb.Checkpoint) {
 }
 
 // planFork plans the restore of a checkpoint into a new workspace.
-func (p *planner) planFork(e *entry, c *checkpointpb.Checkpoint, source string) error {
+func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source string) error {
 	name := p.req.GetAs()
 	if err := names.Check("workspace", name); err != nil {
 		return err

@@ -17,6 +17,9 @@ import (
 	"waypoint/internal/filetree"
 )
 
+// volumePlanner plans for a volume, or for some of its files.
+type volumePlanner struct{ *planner }
+
 // volumeSource is the backup from which a volume, or some of its files, come back.
 type volumeSource struct {
 	entry  *entry                 // nil for a backup of the volume's block
@@ -25,7 +28,7 @@ type volumeSource struct {
 }
 
 // chooseForVolume takes the newest of the workspace's backups, and of those that the volume's block makes.
-func (p *planner) chooseForVolume(name string) (volumeSource, error) {
+func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 	hasVolume := func(e *entry) bool { return e.hasVolume(name) }
 	e, err := p.choose("volume "+name, hasVolume)
 	if err != nil {
@@ -48,7 +51,7 @@ func (p *planner) chooseForVolume(name string) (volumeSource, error) {
 
 // blockBackup returns the time of the newest backup of a volume's block that is old enough, or nil. If the state does
 // not list that backup, the result is an earlier one, and is not exact.
-func (p *planner) blockBackup(name string) (at *timestamppb.Timestamp, isExact bool) {
+func (p volumePlanner) blockBackup(name string) (at *timestamppb.Timestamp, isExact bool) {
 	block := p.tx.Project(p.Project).BackupsOf(p.Workspace, name)
 	if !block.On() && !(block != nil && p.tx.VolumeBackups(p.Project, p.Workspace, name) == block) {
 		return nil, false
@@ -71,7 +74,7 @@ func (p *planner) blockBackup(name string) (at *timestamppb.Timestamp, isExact b
 }
 
 // planVolume plans the restore of all files of a volume.
-func (p *planner) planVolume(name string) error {
+func (p volumePlanner) planVolume(name string) error {
 	source, err := p.chooseForVolume(name)
 	if err != nil {
 		return err
@@ -99,9 +102,11 @@ func (p *planner) planVolume(name string) error {
 	case source.readAt == nil && !p.isOwn(e.saved):
 		return errOnlyWhole(e)
 	default:
-		p.sayMayNotFit()
-		p.say("The volume's apps stop while its files are replaced.")
-		p.keepVolume(record, name)
+		if !record.Missing() {
+			p.sayMayNotFit()
+			p.say("The volume's apps stop while its files are replaced.")
+			p.keepVolume(record, name)
+		}
 		p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record).BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
 	}
 	return nil
@@ -113,11 +118,10 @@ func errOnlyWhole(e *entry) error {
 }
 
 // keepVolume plans a backup of a volume's present files, before a restore changes a target in it.
-func (p *planner) keepVolume(record *deploymentpb.Volume, target string) {
+func (p volumePlanner) keepVolume(record *deploymentpb.Volume, target string) {
 	p.plan.Question = "Restore it?"
 	block := p.tx.Project(p.Project).BackupsOf(p.Workspace, record.GetName())
 	switch {
-	case record.Missing():
 	case record.GetHasCopies():
 		p.addBackup(true, target)
 	case p.tx.BackupRefusal(p.WorkspaceRef) == "" && !p.tx.Project(p.Project).LeavesOut(p.Workspace, record.GetName()):
@@ -131,7 +135,7 @@ func (p *planner) keepVolume(record *deploymentpb.Volume, target string) {
 	}
 }
 
-func (p *planner) addVolumeJob(operation jobpb.Operation, record *deploymentpb.Volume) *jobpb.Spec {
+func (p volumePlanner) addVolumeJob(operation jobpb.Operation, record *deploymentpb.Volume) *jobpb.Spec {
 	spec := p.addJob(operation)
 	spec.Volume = record.GetName()
 	spec.Target.Host = record.Agent()
@@ -139,7 +143,7 @@ func (p *planner) addVolumeJob(operation jobpb.Operation, record *deploymentpb.V
 }
 
 // addFilesJob appends the job that copies files from a backup while the apps run.
-func (p *planner) addFilesJob(record *deploymentpb.Volume, source volumeSource, name string, work *jobpb.FilesRestore) {
+func (p volumePlanner) addFilesJob(record *deploymentpb.Volume, source volumeSource, name string, work *jobpb.FilesRestore) {
 	spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_FILES, record)
 	spec.BackupAt = source.readAt
 	spec.Files = &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_WRITE, Path: name, Restore: work}
@@ -157,7 +161,7 @@ func checkReadable(record *deploymentpb.Volume, source volumeSource) error {
 }
 
 // planVolumeCopy plans a new volume with the files of a backup.
-func (p *planner) planVolumeCopy(name string, record *deploymentpb.Volume, source volumeSource) error {
+func (p volumePlanner) planVolumeCopy(name string, record *deploymentpb.Volume, source volumeSource) error {
 	as := p.req.GetAs()
 	if err := checkReadable(record, source); err != nil {
 		return err
@@ -173,7 +177,7 @@ func (p *planner) planVolumeCopy(name string, record *deploymentpb.Volume, sourc
 }
 
 // planFiles plans the restore of one file or directory.
-func (p *planner) planFiles(volume, given string) error {
+func (p volumePlanner) planFiles(volume, given string) error {
 	name, err := filetree.Clean(given)
 	if err != nil {
 		return err

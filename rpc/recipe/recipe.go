@@ -94,7 +94,8 @@ func restoredBy(tx *state.Tx, job *jobpb.Job) *checkpointpb.Checkpoint {
 	if job.GetSpec().BeginsRehearsal() {
 		return tx.CheckpointOf(job)
 	}
-	if id := job.GetSpec().GetFork().GetCheckpointId(); id != "" && tx.ForkMadeBy(job.GetId()) != nil {
+	hasBegunFork := tx.Fork(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace()).GetJobId() == job.GetId()
+	if id := job.GetSpec().GetFork().GetCheckpointId(); id != "" && hasBegunFork {
 		return tx.Checkpoint(id) // The state machine has found it in the fork's source.
 	}
 	if !job.GetSpec().RestoresWorkspace() && !job.GetSpec().RollsBackData() {

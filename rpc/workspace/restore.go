@@ -106,11 +106,11 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 }
 
 // restoreInPlace describes a restore within an atomic update, which has no record, to the swaps of a backup. Its ID
-// names the volumes that they fetch. A repeated command has the same ID, and so removes what a lost job has left.
+// names the volumes that they fetch. It is always the same, so that the next restore removes what a lost job has left.
 func restoreInPlace(tx *state.Tx, job *jobpb.Job) *projectpb.Restore {
 	spec := tx.WholeOf(job)
 	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
-	r := &projectpb.Restore{Workspace: spec.GetWorkspace(), Phase: projectpb.Restore_PHASE_FETCHING, Id: id, CheckpointId: id}
+	r := &projectpb.Restore{Workspace: spec.GetWorkspace(), Phase: projectpb.Restore_PHASE_FETCHING, Id: "fetched", CheckpointId: id}
 	if !work.GetRecreates() {
 		return r
 	}

@@ -22,10 +22,10 @@ import (
 // run. The job takes the place of a user who downloads these files and uploads them. It returns a message for users.
 func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 	name, work := j.Spec.GetFiles().GetPath(), j.Spec.GetFiles().GetRestore()
-	reader := j.withFiles(j.Spec.GetVolume(), name, jobpb.FilesWork_ACCESS_READ)
+	reader := withFiles(j, j.Spec.GetVolume(), name, jobpb.FilesWork_ACCESS_READ)
 	reader.Spec.BackupAt = j.Spec.GetBackupAt()
 	target := cmp.Or(work.GetToPath(), name)
-	writer := j.withFiles(cmp.Or(work.GetToVolume(), j.Spec.GetVolume()), target, jobpb.FilesWork_ACCESS_WRITE)
+	writer := withFiles(j, cmp.Or(work.GetToVolume(), j.Spec.GetVolume()), target, jobpb.FilesWork_ACCESS_WRITE)
 
 	isLacking := false
 	err = useFiles(ctx, reader, func(from filetree.Tree) error {
@@ -34,7 +34,7 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 		if err != nil {
 			return err
 		}
-		if err := j.createTarget(ctx, work.GetToVolume()); err != nil {
+		if err := createTarget(ctx, j, work.GetToVolume()); err != nil {
 			return err
 		}
 		return useFiles(ctx, writer, func(to filetree.Tree) error {
@@ -43,8 +43,10 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 			}
 			mirrors := work.GetDelete() && top.Mode.IsDir()
 			stats, err := filetree.Copy{From: from, To: to, Source: name, Target: target, Name: ".", Mirror: mirrors}.Run()
-			message = fmt.Sprintf("restored %s (%s), and %d had not changed",
-				amount.Count(stats.Files, "file"), amount.Bytes(uint64(stats.Bytes)), stats.Unchanged)
+			message = fmt.Sprintf("restored %s (%s)", amount.Count(stats.Files, "file"), amount.Bytes(uint64(stats.Bytes)))
+			if stats.Unchanged > 0 {
+				message += fmt.Sprintf("; the volume had %d more already", stats.Unchanged)
+			}
 			return err
 		})
 	})
@@ -60,7 +62,7 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 }
 
 // withFiles returns a job that serves the present files at a path of a volume.
-func (j *Job) withFiles(volume, name string, access jobpb.FilesWork_Access) *Job {
+func withFiles(j *Job, volume, name string, access jobpb.FilesWork_Access) *Job {
 	other := *j
 	other.Spec = proto.CloneOf(j.Spec)
 	other.Spec.Volume = volume
@@ -70,7 +72,7 @@ func (j *Job) withFiles(volume, name string, access jobpb.FilesWork_Access) *Job
 }
 
 // createTarget makes a new volume with copies that this machine writes to, unless the name is empty.
-func (j *Job) createTarget(ctx context.Context, name string) error {
+func createTarget(ctx context.Context, j *Job, name string) error {
 	if name == "" {
 		return nil
 	}

@@ -24,6 +24,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
+	"waypoint/api/historypb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
@@ -87,6 +88,8 @@ func newFakeCluster(t *testing.T) *Cluster {
 	logspb.RegisterLogsServer(server, logspb.UnimplementedLogsServer{})
 	machinepb.RegisterMachineServiceServer(server, machinepb.UnimplementedMachineServiceServer{})
 	portpb.RegisterPortServiceServer(server, portpb.UnimplementedPortServiceServer{})
+	historypb.RegisterHistoryServiceServer(server, historypb.UnimplementedHistoryServiceServer{})
+	workspacepb.RegisterRestoreServiceServer(server, workspacepb.UnimplementedRestoreServiceServer{})
 	workspacepb.RegisterWorkspaceServiceServer(server, workspacepb.UnimplementedWorkspaceServiceServer{})
 	projectpb.RegisterProjectServiceServer(server, projectpb.UnimplementedProjectServiceServer{})
 	runnerpb.RegisterRunnerServiceServer(server, runnerpb.UnimplementedRunnerServiceServer{})

@@ -43,6 +43,8 @@ type Site struct {
 	// DataAt is the time of the checkpoint. With NewestChanges, the databases also have all later changes in the bucket.
 	DataAt        time.Time `json:"dataAt,omitzero"`
 	NewestChanges bool      `json:"newestChanges"`
+	// ForLaterRows is the command that gives the databases those changes, if they lack them.
+	ForLaterRows string `json:"forLaterRows,omitempty"`
 	// Problem says why the site is not restored, and what to do.
 	Problem string   `json:"problem,omitempty"`
 	LeftOut []string `json:"leftOut,omitempty"`
@@ -124,6 +126,10 @@ func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *
 	if progress.GetCheckpointId() == site.GetCheckpointId() { // Otherwise the user has chosen another one since.
 		outcome.DataAt = site.GetTakenAt().AsTime()
 		outcome.NewestChanges = site.GetHasDatabases() && progress.GetNewest()
+		if site.GetHasDatabases() && !progress.GetNewest() {
+			outcome.ForLaterRows = fmt.Sprintf("waypoint restore -project=%s -workspace=%s -newest %s",
+				site.GetProject(), site.GetWorkspace(), progress.GetCheckpointId())
+		}
 	}
 	return nil
 }

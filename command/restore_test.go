@@ -1,0 +1,110 @@
+package command
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/cli"
+	"waypoint/test/clitest"
+)
+
+const historyService = "waypoint.history.HistoryService/"
+
+func TestRestoreSaysWhatItDropsBeforeItAsks(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteProject("shop", "web")
+	w.Fails(cli.ExitFailure, "needs release 0.5", "restore")
+	w.Cluster.Answer(historyService+"PlanRestore", &historypb.Plan{
+		Effects:  []string{"All writes since noon are dropped.", "Volume \x1b[2J stays."},
+		Question: "Restore it?",
+		Jobs:     []*jobpb.Spec{{Operation: jobpb.Operation_OPERATION_DATA_ROLLBACK}},
+	})
+	_, stderr := w.Exits(cli.ExitUsage, "restore", "-at=yesterday", "db")
+	if !strings.HasPrefix(stderr, "All writes since noon are dropped.\n") || strings.Contains(stderr, "\x1b") {
+		t.Errorf("without approval, it printed %q", stderr)
+	}
+	for _, empty := range []string{"", "-at=", "-before=", "-as="} {
+		w.Fails(cli.ExitUsage, "cannot be empty", "restore", "-auto-approve", empty)
+	}
+	w.Fails(cli.ExitUsage, "name one target", "restore", "-auto-approve", "db", "uploads")
+	w.Fails(cli.ExitUsage, "in the future", "restore", "-auto-approve", "-at=2999-01-01")
+	if n := w.Cluster.Called("waypoint.job.JobService/Submit"); n != 0 {
+		t.Errorf("%d jobs were submitted", n)
+	}
+}
+
+func TestTheUndoOfAPathIsExactAndSurvivesAShell(t *testing.T) {
+	sel := &cli.Selection{Project: "shop", Workspace: "staging"}
+	for target, want := range map[string]string{
+		"":                 "ID",
+		"uploads":          "ID uploads",
+		"uploads:/a.jpg":   "-delete ID uploads:/a.jpg",
+		"uploads:/it's $x": `-delete ID 'uploads:/it'\''s $x'`,
+	} {
+		if got := restoreCall(sel, "ID", target); got != "waypoint restore -project=shop -workspace=staging "+want {
+			t.Errorf("for %q, the command is %s", target, got)
+		}
+	}
+}
+
+func TestTheListOfBackupsKeepsItsJSON(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteProject("shop", "web")
+	apps := []*checkpointpb.App{{Name: "web", Version: 11}}
+	w.Cluster.Answer("waypoint.workspace.RestoreService/ListBackups", &workspacepb.ListBackupsResponse{
+		Checkpoints: []*checkpointpb.Checkpoint{{Id: "A", TakenAt: clitest.Ago(2 * time.Hour), Apps: apps}},
+	})
+	if stdout, _ := w.Exits(cli.ExitSuccess, "backup", "list"); !strings.Contains(stdout, "A   2026-03-01 10:00:00 UTC  web v11") {
+		t.Errorf("with servers of release 0.4, it printed\n%s", stdout)
+	}
+	w.Cluster.Answer(historyService+"List", &historypb.ListResponse{Backups: []*historypb.Backup{
+		{Id: "B", TakenAt: clitest.Ago(time.Hour), Occasion: "before up of web/v12", Apps: apps, OnMachines: true, InBucket: true},
+		{Id: "A", TakenAt: clitest.Ago(2 * time.Hour), Occasion: "scheduled", Apps: apps, Bytes: 2048, InBucket: true},
+	}})
+	w.Prints(`
+ID  TAKEN                    REASON                VERSIONS  SIZE   PLACE
+B   2026-03-01 11:00:00 UTC  before up of web/v12  web v11   -      machines, bucket
+A   2026-03-01 10:00:00 UTC  scheduled             web v11   2 KiB  bucket
+`, "backup", "list")
+	stdout, _ := w.Exits(cli.ExitSuccess, "backup", "list", "-json")
+	if !strings.Contains(stdout, `"checkpoints": [`) || !strings.Contains(stdout, `"backups": [`) {
+		t.Errorf("it printed\n%s", stdout)
+	}
+}
+
+func TestDeletingSaysWhetherItIsFinal(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteProject("shop", "web")
+	const status = "waypoint.checkpoint.BackupService/Status"
+	w.Cluster.Answer("waypoint.workspace.WorkspaceService/Inspect", &workspacepb.InspectResponse{
+		Contents: &workspacepb.Contents{Volumes: []string{"uploads"}},
+	})
+	asks := func(want string, args ...string) {
+		t.Helper()
+		if _, stderr := w.Exits(cli.ExitUsage, append([]string{"workspace", "destroy"}, args...)...); !strings.Contains(stderr, want) {
+			t.Errorf("the question lacks %q:\n%s", want, stderr)
+		}
+	}
+	covered := []*checkpointpb.WorkspaceStatus{{Project: "shop", Workspace: "default", Covered: true}}
+	w.Cluster.Answer(status, &checkpointpb.StatusResponse{Workspaces: covered})
+	asks("no bucket for a last backup, so this is final", "default")
+	w.Cluster.Answer(status, &checkpointpb.StatusResponse{Location: "s3://b", Workspaces: covered})
+	asks("A last backup goes to the bucket first", "default")
+	asks("No last backup is made, so this is final", "-no-backup", "default")
+	w.Cluster.Answer(status, &checkpointpb.StatusResponse{Location: "s3://b"}) // It lists no forks.
+	asks("No last backup is made, so this is final", "fork")
+
+	// The fake cluster can run no backup.
+	w.Cluster.Answer(status, &checkpointpb.StatusResponse{Location: "s3://b", Workspaces: covered})
+	w.Cluster.Answer("waypoint.project.ProjectService/DestroyProject", &projectpb.DestroyProjectResponse{})
+	stdout, stderr := w.Exits(cli.ExitSuccess, "project", "destroy", "-auto-approve", "shop")
+	if !strings.Contains(stderr, "Warning: the last backup of shop has failed") || strings.Contains(stdout+stderr, "get it back") {
+		t.Errorf("it printed\n%s%s", stdout, stderr)
+	}
+}
