@@ -54,10 +54,11 @@ type action struct {
 	// check may be nil. At the end of the round, it looks whether a command that has succeeded has done its work.
 	check func()
 
-	version string // of the guestbook that it deploys
-	rewinds []rewind
-	output  string // of the last program that it has run
-	err     error
+	version   string // of the guestbook that it deploys
+	rewinds   []rewind
+	output    string // of the last program that it has run
+	err       error
+	hasFailed bool // at least once
 }
 
 func operatorCommands() []operatorCommand {
@@ -68,7 +69,10 @@ func operatorCommands() []operatorCommand {
 		{name: "harmful up", lasts: long, prepare: (*action).prepareHarmfulUp},
 		{name: "rollback", lasts: long, returnsApps: true, prepare: (*action).prepareRollback},
 		{name: "backup", lasts: short, prepare: (*action).prepareBackup},
-		{name: "restore", lasts: long, returnsApps: true, prepare: (*action).prepareRestore},
+		{name: "backup restore", lasts: long, returnsApps: true, prepare: (*action).prepareBackupRestore},
+		{name: "restore", lasts: long, returnsApps: true, prepare: func(a *action) { a.prepareRestore("", inDatabase, inVolume) }},
+		{name: "restore of rows", lasts: long, prepare: func(a *action) { a.prepareRestore("db", inDatabase) }},
+		{name: "restore of files", lasts: medium, prepare: func(a *action) { a.prepareRestore("pictures", inVolume) }},
 		{name: "upload", lasts: writingTime, prepare: (*action).prepareUploads},
 		{name: "move", lasts: short, prepare: (*action).prepareMove},
 		{name: "volume backup restore", lasts: short, prepare: (*action).prepareVolumeRestore},
@@ -83,6 +87,7 @@ func operatorCommands() []operatorCommand {
 func (a *action) run() {
 	a.logf("%s begins", a.name)
 	a.err = a.do()
+	a.hasFailed = a.hasFailed || a.err != nil
 	a.logf("%s", a.outcome())
 }
 
@@ -112,7 +117,7 @@ func (a *action) call(args ...string) error {
 
 // isToBeRepeated reports whether the command's output, or the status of its workspace, says to run it again.
 func (a *action) isToBeRepeated() bool {
-	if a.name == "restore" && a.wantOutput(`waypoint backup restore`, "status", "-workspace=default") == nil {
+	if a.name == "backup restore" && a.wantOutput(`waypoint backup restore`, "status", "-workspace=default") == nil {
 		return true
 	}
 	return regexp.MustCompile(`repeat the command|try again|restored again`).MatchString(a.output)
@@ -176,7 +181,13 @@ func (a *action) prepareRollback() {
 	}
 }
 
-func (a *action) prepareRestore() {
+// prepareRestore returns the target, or the whole site for "", to the beginning of the round.
+func (a *action) prepareRestore(target string, stores ...storeKind) {
+	args := strings.Fields("restore -at=" + time.Now().UTC().Format(time.RFC3339) + " " + target)
+	a.do = func() error { return a.goBack("All writes since", stores, args...) }
+}
+
+func (a *action) prepareBackupRestore() {
 	a.do = func() error { return a.goBack("was taken", []storeKind{inDatabase, inVolume}, "backup", "restore") }
 }
 

@@ -37,8 +37,10 @@ type operator struct {
 	// neighbor has the same writer, and gets no commands. So a fault can wait for it, whatever the commands do.
 	neighbor *site
 	writes   *writeLog
-	volumes  []string       // the Docker volumes for the guestbook's pictures before the first round
-	outcomes map[string]int // counts the successes and the failures of each command
+	volumes  []string // the Docker volumes for the guestbook's pictures before the first round
+	// hasLostRestore is true once a restore has failed.
+	hasLostRestore bool
+	outcomes       map[string]int // counts the successes and the failures of each command
 }
 
 // round is two commands and one fault, which overlap.
@@ -196,7 +198,7 @@ func (r *round) logf(format string, args ...any) {
 // followAdvice takes the ways out that the messages name, and no others.
 func (r *round) followAdvice() {
 	r.awaitCluster("a", "b", "c")
-	r.Until(revertLimit, r.wantNoJob)
+	r.Until(revertLimit, func() error { return wantNoJob(r.Lab) })
 	for _, a := range r.actions {
 		for range maxRepeats {
 			if a.err == nil || !a.isToBeRepeated() {
@@ -208,6 +210,7 @@ func (r *round) followAdvice() {
 		if a.err != nil && a.isToBeRepeated() {
 			r.t.Errorf("%s still fails after it was repeated %d times", a.name, maxRepeats)
 		}
+		r.hasLostRestore = r.hasLostRestore || (a.hasFailed && strings.HasPrefix(a.name, "restore"))
 		if a.finish != nil {
 			a.finish()
 		}
@@ -217,15 +220,15 @@ func (r *round) followAdvice() {
 // awaitRest waits until the guestbook has all of its members and copies, and nothing is held, drained or left over.
 func (r *round) awaitRest() {
 	r.Until(revertLimit, func() error {
-		return errors.Join(r.wantNoJob(), r.wantNoHold(), r.wantNoDrain(), r.wantWholeDatabase())
+		return errors.Join(wantNoJob(r.Lab), r.wantNoHold(), r.wantNoDrain(), r.wantWholeDatabase())
 	})
 	awaitVolumes(r.Lab, "", isWhole)
 	r.Until(recovery, r.wantNoSpare)
 }
 
-func (r *round) wantNoJob() error {
+func wantNoJob(l *Lab) error {
 	var list jobpb.ListResponse
-	err := askJSON(r.Lab, &list, "job", "list", "-project=guestbook", "-state=queued", "-state=running")
+	err := askJSON(l, &list, "job", "list", "-project=guestbook", "-state=queued", "-state=running")
 	for _, job := range list.GetJobs() {
 		err = errors.Join(err, fmt.Errorf("job %s has not ended: %v", job.GetId(), job.GetSpec().GetOperation()))
 	}
@@ -257,11 +260,13 @@ func (r *round) wantWholeDatabase() error {
 	return r.wantOutput(`^[+!] .* 3 of 3 members`, "database", "status", "-workspace=default", "db")
 }
 
-// wantNoSpare accepts only the databases that a restore or a rollback keeps for the user.
+// wantNoSpare accepts only the databases that a restore or a rollback keeps for the user, and the files that a restore
+// had fetched on a machine that it has lost. These expire by themselves.
 func (r *round) wantNoSpare() error {
-	databases, err := r.otherDatabases()
+	databases, err := otherDatabases(r.Lab)
 	isKept := regexp.MustCompile(`^db-old\d*$`).MatchString
 	spares := append(slices.DeleteFunc(databases, isKept), without(volumesOfPictures(r.Lab), r.volumes)...)
+	spares = slices.DeleteFunc(spares, func(name string) bool { return r.hasLostRestore && strings.HasSuffix(name, "fetched") })
 	if len(spares) > 0 {
 		return fmt.Errorf("these are left over: %q", spares)
 	}
@@ -269,9 +274,9 @@ func (r *round) wantNoSpare() error {
 }
 
 // otherDatabases returns the names of all databases but the guestbook's own.
-func (r *round) otherDatabases() (names []string, err error) {
+func otherDatabases(l *Lab) (names []string, err error) {
 	var list databasepb.ListDatabasesResponse
-	err = askJSON(r.Lab, &list, "database", "status", "-project=guestbook")
+	err = askJSON(l, &list, "database", "status", "-project=guestbook")
 	for _, status := range list.GetDatabases() {
 		db := status.GetDatabase()
 		switch workspace := db.GetApp().GetWorkspace(); {
@@ -326,12 +331,12 @@ func (r *round) checkVersion() {
 // cleanUp destroys the former databases once there are several, because each has three members. One alone stays, so
 // that later rounds can return to the checkpoints that need it.
 func (r *round) cleanUp() {
-	former, err := r.otherDatabases()
+	former, err := otherDatabases(r.Lab)
 	must.NoError(r.t, err)
 	if len(former) < 2 {
 		return
 	}
 	for _, name := range former {
-		r.Waypoint("database", "destroy", name, "-confirm="+name)
+		r.Waypoint("database", "destroy", name, "-no-backup", "-confirm="+name)
 	}
 }

@@ -189,7 +189,7 @@ func servingVersions(l *Lab, project string) string {
 
 // claimsRevert reports whether the output of an atomic update says that the update changes nothing.
 func claimsRevert(output string) bool {
-	return regexp.MustCompile(`the update is reverted|another job (reverts|has reverted) the update`).MatchString(output)
+	return regexp.MustCompile(`the (update|restore|data rollback) is reverted|another job (reverts|has reverted) the update`).MatchString(output)
 }
 
 // wantTruth compares the exit code of an atomic update with the versions that serve afterward.

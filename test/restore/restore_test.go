@@ -60,6 +60,11 @@ func TestFilesAndRowsComeBack(t *testing.T) {
 	s.paint("coral")
 	s.wantData("new", "amber", "blue", "coral")
 
+	t.Log("One file returns from the bucket, while the app runs.")
+	s.shell("rm /uploads/colors/amber")
+	s.run("restore", "-auto-approve", backup, "uploads:/colors/amber")
+	s.wantData("new", "amber", "blue", "coral")
+
 	t.Log("The rollback returns to before the update.")
 	s.run("rollback", "-data", "-auto-approve")
 	s.wantData("old", "amber", "blue")
