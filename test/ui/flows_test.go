@@ -227,7 +227,7 @@ func TestCancelAJob(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.shows("Queued")
-		h.press(b, "Up hello")
+		h.press(b, "Build and deploy hello")
 		b.shows("Output")
 		h.press(b, "Cancel")
 		b.shows("Canceled")

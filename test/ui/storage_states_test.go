@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"path"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"waypoint/agent/web/ui"
 	"waypoint/api/databasepb"
+	"waypoint/api/historypb"
 	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
 	"waypoint/test/must"
@@ -54,8 +56,13 @@ var threeMachines = map[string]string{
 	volumepb.VolumeService_List_FullMethodName: `{"volumes": [{"project": "shop", "volume": {"name": "uploads", "workspace": "default", "createdAt": "@900h"},
 		"backups": {"schedule": {"every": "3600s", "keep": "172800s", "store": {"bucket": "acme"}}, "status": {"backedUpAt": "@20m", "testedAt": "@30h"},
 			"contents": {"count": 48, "oldestAt": "@48h"}},
-		"copies": {"phase": 4, "writer": "n1", "confirmers": ["n2"], "holders": [{"machine": "n1", "holding": {"bytes": 734003200}}, {"machine": "n2"}],
-			"snapshots": [{"id": "S", "kind": 1, "app": "web", "version": 12, "round": {}, "createdAt": "@5h"}]}}]}`,
+		"copies": {"phase": 4, "writer": "n1", "confirmers": ["n2"], "holders": [{"machine": "n1", "holding": {"bytes": 734003200}}, {"machine": "n2"}]}}]}`,
+	historypb.HistoryService_List_FullMethodName: `{"backups": [
+		{"id": "B", "takenAt": "@10m", "reason": 5, "occasion": "before restore of uploads:/2026/photo.jpg", "target": "uploads:/2026/photo.jpg",
+			"apps": [{"name": "web", "version": 12}], "databases": ["db"], "volumes": [{"name": "uploads", "readAt": "@10m"}], "bytes": 7e8, "onMachines": true},
+		{"id": "C", "takenAt": "@1h", "reason": 1, "bytes": 2e6, "onMachines": true, "inBucket": true, "notes": ["much smaller than the backup before: volume uploads"]},
+		{"id": "D", "takenAt": "@30h", "reason": 7, "occasion": "before a takeover", "onMachines": true, "obstacle": "it has only the files of uploads"}]}`,
+	historypb.HistoryService_PlanRestore_FullMethodName: `{"effects": ["Database db returns to 10:30."], "question": "Restore it?", "forceAdvice": "Add -force."}`,
 	machinepb.MachineService_List_FullMethodName: `{"machines": [{"registered": true, "up": true, "roles": ["leader", "manager"], "releases": {"server": "0.3.0"},
 		"machine": {"name": "n1", "addr": "192.0.2.1", "facts": {"system": "Debian 12", "arch": "amd64", "bootedAt": "@200h", "cpus": 4, "cpuPercent": 23,
 			"memoryBytes": 8589934592, "memoryAvailableBytes": 5e9, "diskBytes": 8e10, "diskFreeBytes": 3e10}},
@@ -85,12 +92,16 @@ func openWith(t *testing.T, answers map[string]string) *browser {
 func TestPagesOfReplicatedDataAreAccessible(t *testing.T) {
 	b := openWith(t, threeMachines)
 	for to, text := range map[string]string{
-		"/data":                     "700 MiB",
-		"/data/shop/database/db":    "Replace db with db-restored",
-		"/data/shop/volume/uploads": "Snapshot before web v12",
-		"/machines/n1":              "moves to n2",
-		"/machines/n1/reboot":       "Accept the interruption",
+		"/data":                                 "700 MiB",
+		"/data/shop/database/db":                "Replace db with db-restored",
+		"/data/shop/volume/uploads":             "Oldest backup",
+		"/projects/shop/backups":                "much smaller",
+		"/projects/shop/backups/B":              "The whole site",
+		"/projects/shop/restore":                "Restore it?",
+		"/projects/shop/restore/choose?options": "Allow missing apps",
+		"/machines/n1":                          "moves to n2",
+		"/machines/n1/reboot":                   "Accept the interruption",
 	} {
-		look(b, "replicated-"+path.Base(to), to, fmt.Sprintf("document.body.innerText.includes(%q)", text))
+		look(b, "replicated-"+strings.TrimSuffix(path.Base(to), "?options"), to, fmt.Sprintf("document.body.innerText.includes(%q)", text))
 	}
 }

@@ -55,7 +55,7 @@ func refusesARestore(b *browser) {
 	b.shows("Only this machine has the files")
 	inspect(b, "volume")
 	keys := keyboard{}
-	keys.press(b, "Restore to …")
+	keys.press(b, "Restore on another machine")
 	b.shows("Times are in UTC")
 	keys.fill(b, "Time", "15m ago")
 	keys.press(b, "Continue")

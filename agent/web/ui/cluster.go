@@ -59,8 +59,8 @@ func (s server) Log() state {
 	return usual("Up to date")
 }
 
-// Snapshot says when the server has saved an archive of the state.
-func (s server) Snapshot(v *view) state {
+// Archived says when the server has saved an archive of the state.
+func (s server) Archived(v *view) state {
 	archives := s.Member.GetArchives()
 	done := archives.GetCompletedAt()
 	switch {

@@ -106,6 +106,9 @@ func newVolumeRow(v *volumepb.Volume, now time.Time) volumeRow {
 		row.Size = amount.Bytes(contents.GetBytes())
 	}
 	if copies := v.GetCopies(); copies != nil {
+		if !v.GetBackups().On() {
+			row.Backed = "Only on the machines"
+		}
 		row.Host = copies.DescribeWriter()
 		row.CopiesOn = cmp.Or(copies.DescribeCopies(now, amount.Span), row.CopiesOn)
 		row.Size = copies.DescribeSize(amount.Bytes)
@@ -129,9 +132,15 @@ func databaseState(s *databasepb.Status) state {
 	return warning(s.GetSummary())
 }
 
+// isPartOfBackup reports whether a restore has replaced a database, which is then no part of the site.
+func isPartOfBackup(s *databasepb.Status) bool { return s.GetDatabase().GetKeptFor() != "" }
+
 func databaseBackups(s *databasepb.Status) state {
 	if s.GetBackupAlarm() != "" {
 		return warning(s.GetBackupAlarm())
+	}
+	if isPartOfBackup(s) {
+		return usual("Holds the data from before a restore, and ends with that backup")
 	}
 	spec := s.GetDatabase().GetSpec()
 	if spec.GetDisposable() {

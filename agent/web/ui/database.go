@@ -74,7 +74,7 @@ func loadDatabase(v *view) (any, error) {
 		p.Every = ""
 		p.Location = "A fork or a preview has no backups."
 	} else {
-		p.Actions = append(p.Actions, pageLink{"Restore to …", p.Path("restore")})
+		p.Actions = append(p.Actions, pageLink{"Restore to …", chooseRestorePath(p.Ref, db.Name())})
 	}
 	if _, err := primary.Switchover(s); err == nil {
 		p.Actions = append(p.Actions, pageLink{"Switch over", p.Path("switchover")})
@@ -123,7 +123,7 @@ func (p *storagePage) addDatabaseEvents(db *databasepb.Database) {
 	}
 	newest := backupEvent{At: p.Backups.GetBackedUpAt(), State: usual("Backup"), Newest: true}
 	if engines.TraitsOf(db).Snapshots {
-		newest.Restore = withQuery(p.Path("restore"), "at", timeParameter(newest.At))
+		newest.Restore = restoreToPath(p.Ref, db.Name(), newest.At)
 	} else {
 		newest.Detail = "Changes are archived too, so a restore can go to any moment."
 		if backups.GetFullAt().AsTime().Before(newest.At.AsTime()) {

@@ -4,22 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
 	"waypoint/client/exec"
-	"waypoint/client/prepare"
 	"waypoint/database"
-	"waypoint/database/engines"
 	"waypoint/database/primary"
 	"waypoint/errs"
-	"waypoint/runner/projectfile"
 )
 
 const (
@@ -145,49 +139,6 @@ func awaitSwitchover(ctx context.Context, v *view, before *databasepb.Status) er
 	}
 }
 
-func restoreDatabaseDialog(v *view) (*dialog, error) {
-	s, all, err := findDatabase(v)
-	if err != nil {
-		return nil, err
-	}
-	db := s.GetDatabase()
-	at := restoreTimeField(v)
-	as := strings.TrimSpace(v.FormValue("as"))
-	d := &dialog{
-		Title:   "Restore " + db.Name(),
-		Button:  "Restore",
-		Back:    storageLink("database", db.GetApp()),
-		Subject: db.GetId(),
-		Effects: []string{fmt.Sprintf("The backups go into a new database, and %s stays as it is. "+
-			"For the apps to use the new one, choose \"Replace\" on its page afterward.", db.Name())},
-		Fields: []dialogField{at, {
-			Name: "as", Label: "Name of the new database", Value: cmp.Or(as, db.Name()+"-restored"),
-			Hint: "It " + projectfile.DatabaseNameRule + ".",
-		}},
-	}
-	if engines.TraitsOf(db).Snapshots {
-		d.Effects = append(d.Effects, "The new database gets the newest backup before the time that you give.")
-	}
-	d.run = func() (string, error) {
-		if !projectfile.ValidDatabaseName(as) {
-			return "", errs.New(errs.Invalid, "the name of the new database %s", projectfile.DatabaseNameRule)
-		}
-		if databaseNamed(all, as) != nil {
-			return "", errs.New(errs.AlreadyExists, "there is a database %s already: choose another name", as)
-		}
-		until, err := prepare.RestoreTime(at.Value, v.now.UTC())
-		if err != nil {
-			return "", err
-		}
-		work := &jobpb.DatabaseWork{Name: db.Name(), As: as}
-		if !until.IsZero() {
-			work.At = timestamppb.New(until)
-		}
-		return submitForDatabase(v, jobpb.Operation_OPERATION_DATABASE_RESTORE, prepare.HostOfRunning(s), work)
-	}
-	return d, nil
-}
-
 func replaceDatabaseDialog(v *view) (*dialog, error) {
 	s, all, err := findDatabase(v)
 	if err != nil {
@@ -212,29 +163,18 @@ func replaceDatabaseDialog(v *view) (*dialog, error) {
 	}
 	d.warn(fmt.Sprintf("The apps will no longer see what only %s has, such as their latest writes.", db.Name()))
 	d.run = func() (string, error) {
-		host := with.GetSpec().GetPlacement().GetRunnerHost() // That of the former database may be lost.
-		work := &jobpb.DatabaseWork{Name: db.Name(), With: with.Name()}
-		return submitForDatabase(v, jobpb.Operation_OPERATION_DATABASE_REPLACE, host, work)
+		spec := &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_DATABASE_REPLACE,
+			Project:   db.GetApp().GetProject(),
+			Workspace: v.Workspace(),
+			Database:  &jobpb.DatabaseWork{Name: db.Name(), With: with.Name()},
+			// The host of the former database may be lost.
+			Target: &jobpb.Target{Host: with.GetSpec().GetPlacement().GetRunnerHost()},
+		}
+		if err := checkRunners(v, spec); err != nil {
+			return "", err
+		}
+		return submit(v, spec)
 	}
 	return d, nil
-}
-
-// submitForDatabase starts a job on a host, or on any host if host is empty. It refuses if no runner is there, because
-// the job would then run at a time when nobody expects it.
-func submitForDatabase(v *view, operation jobpb.Operation, host string, work *jobpb.DatabaseWork) (string, error) {
-	hosts, err := jobHosts(v)
-	if err != nil {
-		return "", err
-	}
-	if err := hosts.Check(host); err != nil {
-		return "", err
-	}
-	ref := v.workspaceRef()
-	return submit(v, &jobpb.Spec{
-		Operation: operation,
-		Project:   ref.GetProject(),
-		Workspace: ref.GetWorkspace(),
-		Database:  work,
-		Target:    &jobpb.Target{Host: host},
-	})
 }

@@ -233,6 +233,9 @@ func (p *deployPage) discard(v *view, form url.Values) (string, error) {
 	if len(p.Project.GetApps()) > 0 {
 		return "", errs.New(errs.Conflict, `project %s has apps by now: use "waypoint project destroy"`, name)
 	}
+	if len(p.Project.GetVolumes()) > 0 { // The command makes a last backup of them.
+		return "", errs.New(errs.Conflict, `project %s has volumes: use "waypoint project destroy"`, name)
+	}
 	if strings.TrimSpace(form.Get("discard")) != name {
 		return "", errs.New(errs.Invalid, "type %q to discard the project", name)
 	}

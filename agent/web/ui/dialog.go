@@ -14,6 +14,8 @@ type dialog struct {
 	Effects       []string
 	Warnings      []string
 	Fields        []dialogField
+	Question      string    // stands right above the button
+	Other         *pageLink // leads to another way, if there is one
 	// Name is what the user must type, if the action replaces data or may interrupt something.
 	Name string
 	// Subject identifies what the user has been told about. If it has changed when the form is sent, as for a
@@ -88,6 +90,6 @@ func restoreTimeField(v *view) dialogField {
 	return dialogField{
 		Name: "at", Label: "Time", Value: strings.TrimSpace(v.FormValue("at")),
 		Hint: `Such as "15m ago", "10:30", "yesterday 18:00" or "2026-03-01 10:30:15". Times are in UTC, where it is now ` +
-			v.now.UTC().Format("15:04") + ". Leave it empty for the newest state.",
+			v.now.UTC().Format("15:04") + ". Leave it empty for the newest backup.",
 	}
 }

@@ -13,22 +13,28 @@ import (
 
 	"google.golang.org/grpc"
 
+	"waypoint/agent/leader/jobs"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
-	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
-	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/usagepb"
+	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/auth"
+	"waypoint/rpc/backup"
 	"waypoint/rpc/copies"
+	"waypoint/rpc/deployment"
+	"waypoint/rpc/history"
+	"waypoint/rpc/job"
 	"waypoint/rpc/machine"
+	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
+	rpcrunner "waypoint/rpc/runner"
 	"waypoint/rpc/volume"
 	"waypoint/test/must"
 )
@@ -50,6 +56,7 @@ func startWithCopies(t *testing.T) (*node, string) {
 		row, _ := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, host)
 		f.Do(&commandpb.Command_RunnerAttach{RunnerAttach: &commandpb.RunnerAttach{Runner: &runnerpb.Runner{
 			Id: ids.New(), Name: host, Host: host, Slots: 1, NodeId: f.NodeID, NodeBoot: f.BootID, Generation: 1, TokenId: row.GetId(),
+			Build: &versionpb.Build{Release: "0.5.0"},
 		}}})
 	}
 	usage := func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error) {
@@ -57,6 +64,12 @@ func startWithCopies(t *testing.T) (*node, string) {
 	}
 	server := f.Serve(
 		auth.New(auth.Config{State: f.State()}),
+		backup.New(backup.Config{State: f.State(), Now: time.Now}),
+		history.New(history.Config{State: f.State(), Now: time.Now}),
+		job.New(job.Config{State: f.State(), Sealer: f.Keyring, NodeID: f.NodeID, Waiting: jobs.Waiting}),
+		project.New(project.Config{State: f.State(), Sealer: f.Keyring}),
+		deployment.New(deployment.Config{State: f.State(), Servers: f.Servers, URL: f.URL}),
+		rpcrunner.New(rpcrunner.Config{State: f.State()}),
 		copies.New(copies.Config{State: f.State()}),
 		volume.New(volume.Config{State: f.State(), Now: time.Now}),
 		machine.New(machine.Config{State: f.State(), Roster: serverOnA{}, Keyring: f.Keyring, Usage: usage, Servers: f.Servers, Now: time.Now}),
@@ -101,31 +114,6 @@ func TestAMoveThatMayLoseWritesNeedsTheName(t *testing.T) {
 	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a")
 	b.post(path, b.dialog(path, "data"), http.StatusSeeOther)
 	equal(t, n.Store.Read().Copies(id).GetHandover().GetReason().String(), "REASON_FORCED")
-}
-
-func TestGoingBackToASnapshotNeedsTheName(t *testing.T) {
-	n, id := startWithCopies(t)
-	job := n.Store.Read().JobsOfProject("shop")[0].GetId()
-	snapshot := &copiespb.Snapshot{Id: ids.New(), Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: "web", Version: 2}
-	take := &copiespb.TakeSnapshotRequest{Fence: &deploymentpb.Fence{JobId: job, Attempt: 1}, Id: id, Snapshot: snapshot}
-	_, err := n.Apply(t.Context(), &commandpb.Command{
-		RequestId: ids.New(), TokenId: commandpb.JobTokenID(job, 1),
-		Kind: &commandpb.Command_CopiesSnapshot{CopiesSnapshot: &commandpb.CopiesSnapshot{Request: take}},
-	})
-	must.NoError(t, err)
-	snapshot.Round = &copiespb.Round{Generation: 1, Sequence: 1}
-	rpctest.Hold(n.Fixture, id, "a", &copiespb.Holding{
-		Generation: 1, Writing: true, Taken: []*copiespb.Snapshot{snapshot},
-		SnapshotSizes: []*copiespb.SnapshotSize{{Id: snapshot.GetId(), HeldBytes: 3 << 20, ExclusiveBytes: 1 << 20}},
-	})
-
-	b := n.open(n.User)
-	path := dataVolume + "/snapshots/" + snapshot.GetId()
-	b.has(b.get(dataVolume, http.StatusOK), true, "Snapshot before web v2", path, "holds 3 MiB, and deleting it frees 1 MiB")
-	b.post(path, b.dialog(path, "date"), http.StatusBadRequest)
-	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a")
-	b.post(path, b.dialog(path, "data"), http.StatusSeeOther)
-	equal(t, n.Store.Read().Copies(id).GetHandover().GetSnapshotId(), snapshot.GetId())
 }
 
 func TestARebootNeedsAnAdminTheNameAndAnAcceptedInterruption(t *testing.T) {

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -21,9 +22,34 @@ func loadJobs(v *view) (any, error) {
 	return answer.GetJobs(), err
 }
 
-func loadJob(v *view) (any, error) {
+// jobPage follows a job.
+type jobPage struct {
+	Job   *jobpb.Job
+	Links []pageLink // to what comes next, once the job has ended
+}
+
+func findJob(v *view) (*jobpb.Job, error) {
 	answer, err := jobpb.NewJobServiceClient(v.conn).Get(v.ctx, &jobpb.GetRequest{Id: v.PathValue("id")})
 	return answer.GetJob(), err
+}
+
+func loadJob(v *view) (any, error) {
+	job, err := findJob(v)
+	page := &jobPage{Job: job}
+	if job.GetEndedAt() == nil {
+		return page, err
+	}
+	if v.Developer() {
+		page.Links = restoreLinks(v, job)
+	}
+	spec := job.GetSpec()
+	isAboutSite := spec.BacksUpWorkspace() || spec.RestoresWorkspace() || spec.RollsBackData() || spec.GetFork() != nil
+	if storage := jobStorage(job); storage != nil {
+		page.Links = append(page.Links, pageLink{"Open " + storage.Text, storage.Path})
+	} else if isAboutSite {
+		page.Links = append(page.Links, pageLink{"Open " + appName(appOf(job, "")), projectPath(appOf(job, ""))})
+	}
+	return page, nil
 }
 
 // jobOutput is a part of a job's output for the page's script. It says where the next part begins, so that the
@@ -70,23 +96,6 @@ func streamJob(s *Server, v *view, conn *socket, p page) error {
 	return err
 }
 
-// jobTitle says what a job does, such as "Release shop/web".
-func jobTitle(j *jobpb.Job) string {
-	spec := j.GetSpec()
-	title := capital(spec.Verb())
-	switch {
-	case spec.GetMachine() != nil:
-		return "Move instances for machine " + spec.GetMachine().GetHost()
-	case spec.GetOperation() == jobpb.Operation_OPERATION_SWARM && spec.GetLostMachine() != "":
-		return "Remove " + spec.GetLostMachine() + " from the swarm"
-	case spec.GetOperation() == jobpb.Operation_OPERATION_SWARM:
-		return "Set up the Docker swarm"
-	case spec.GetProject() == "":
-		return title
-	}
-	return title + " " + appName(appOf(j, spec.GetApp()))
-}
-
 // appOf returns an app that a job is about, by its name.
 func appOf(j *jobpb.Job, name string) *apppb.Ref {
 	return &apppb.Ref{Project: j.GetSpec().GetProject(), App: name, Workspace: j.GetSpec().GetWorkspace()}
@@ -111,7 +120,7 @@ func jobProgress(j *jobpb.Job) string {
 	}
 	for _, stage := range j.GetStages() {
 		if stage.GetState() == jobpb.StageState_STAGE_STATE_RUNNING {
-			return strings.TrimSpace(stage.GetName() + " " + stage.GetApp() + ": " + stage.GetMessage())
+			return strings.TrimSpace(strings.TrimSpace(stage.GetName()+" "+stage.GetApp()) + ": " + stage.GetMessage())
 		}
 	}
 	return ""
@@ -139,6 +148,15 @@ func submit(v *view, spec *jobpb.Spec) (string, error) {
 		return "", fmt.Errorf("start the job: %w", err)
 	}
 	return "/jobs/" + job.GetJob().GetId(), nil
+}
+
+// checkRunners refuses jobs for which no runner is there, because they would run at a time when nobody expects them.
+func checkRunners(v *view, specs ...*jobpb.Spec) error {
+	hosts, err := jobHosts(v)
+	for _, spec := range specs {
+		err = cmp.Or(err, hosts.Check(spec.GetTarget().GetHost()))
+	}
+	return err
 }
 
 func cancelJob(v *view) (string, error) {

@@ -56,6 +56,8 @@ func pages() []page {
 		{path: "/access", template: "access", load: loadAccess},
 		{path: "/jobs", template: "jobs", load: loadJobs},
 		{path: "/jobs/{id}", template: "job", load: loadJob, stream: streamJob},
+		{path: "/projects/{project}/backups", template: "backups", load: loadBackups},
+		{path: "/projects/{project}/backups/{id}", template: "backup", load: loadBackup},
 		{path: "/projects/{project}/jobs/{id}", template: "progress", load: loadProgress, stream: streamJob},
 	}
 }
@@ -74,6 +76,7 @@ func actions() map[string]action {
 		"/data/{project}/database/{name}/backup":   backUpDatabase,
 		"/data/{project}/database/{name}/measure":  measureDatabase,
 		"/data/{project}/volume/{name}/backup":     backUpVolume,
+		"/projects/{project}/backups":              backUpWorkspace,
 		"/machines/{name}/resume":                  resumeMachine,
 	}
 }

@@ -16,11 +16,10 @@ type progressPage struct {
 }
 
 func loadProgress(v *view) (any, error) {
-	loaded, err := loadJob(v)
+	job, err := findJob(v)
 	if err != nil {
 		return nil, err
 	}
-	job := loaded.(*jobpb.Job)
 	spec := job.GetSpec()
 	page := &progressPage{
 		Job:       job,

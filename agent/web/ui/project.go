@@ -25,6 +25,7 @@ type projectPage struct {
 	Previews   *previewpb.ListResponse // may be nil
 	Attention  *attention
 	Images     *imageList // nil if no image follows a tag
+	Timeline   *timeline  // its newest entries; may be nil
 	Confined   string     // see allowance.DescribeConfined
 }
 
@@ -73,6 +74,9 @@ func loadProject(v *view) (any, error) {
 		}
 	}
 	if page.Images, err = loadImages(v, ref); err != nil {
+		return nil, err
+	}
+	if page.Timeline, err = loadNewest(v, ref); err != nil {
 		return nil, err
 	}
 	page.Attention, err = loadAttention(v, ref)
@@ -170,6 +174,9 @@ func (w *workspaceParts) boxes(now time.Time) []*box {
 		}
 	}
 	for _, s := range w.databases {
+		if isPartOfBackup(s) {
+			continue
+		}
 		ref := s.GetDatabase().GetApp()
 		b := &box{Kind: "database", Name: ref.GetApp(), Path: partPath("database", ref), State: databaseState(s)}
 		b.Badge = s.GetDatabase().GetSpec().GetEngine()

@@ -67,6 +67,9 @@ func (p projectCards) addApp(app *deploymentpb.AppStatus) {
 
 func (p projectCards) addDatabase(status *databasepb.Status) {
 	db := status.GetDatabase()
+	if isPartOfBackup(status) {
+		return
+	}
 	p.add(&cardRow{Kind: "database", Ref: db.GetApp(), State: databaseState(status), Version: db.GetSpec().GetBaseImage()})
 }
 

@@ -135,7 +135,9 @@ func jobStorage(j *jobpb.Job) *pageLink {
 	kind, name := "database", spec.GetDatabase().GetName()
 	succeeded := j.GetState() == jobpb.State_STATE_SUCCEEDED
 	switch {
-	case spec.AboutVolume():
+	case spec.GetFiles().GetRestore().GetToVolume() != "" && succeeded:
+		kind, name = "volume", spec.GetFiles().GetRestore().GetToVolume()
+	case spec.AboutVolume(), spec.GetFiles().GetRestore() != nil:
 		kind, name = "volume", spec.GetVolume()
 	case !spec.AboutDatabase(), spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY:
 		return nil

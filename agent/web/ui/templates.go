@@ -78,6 +78,8 @@ func functions(assets assetPaths) template.FuncMap {
 		"appName":       appName,
 		"projectPath":   projectPath,
 		"projectForm":   projectFormPath,
+		"chooseRestore": chooseRestorePath,
+		"shownAs":       shownAs,
 		"appOf":         appOf,
 		"appState":      appState,
 		"recordState":   recordState,

@@ -64,6 +64,7 @@ func New(cfg Config) (*Server, error) {
 		s.routes.HandleFunc("GET "+path, s.download(write))
 	}
 	s.routes.HandleFunc("GET /visit", s.download(s.visit))
+	s.routes.HandleFunc("GET /backups", s.download(lookUpBackups))
 	for _, f := range forms() {
 		s.routes.HandleFunc("GET "+f.path, s.serve(f.page()))
 		s.routes.HandleFunc("POST "+f.path, s.handleForm(f))

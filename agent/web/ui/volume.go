@@ -47,6 +47,15 @@ func loadVolume(v *view) (any, error) {
 		Location: fmt.Sprintf("This volume is not backed up: "+prepare.BucketRemedy+".", v.PathValue("name")),
 	}
 	p.Actions = append(p.Actions, pageLink{"Files", p.Path("files")})
+	if volume.GetBackups() != nil || volume.GetCopies() != nil {
+		p.Actions = append(p.Actions, pageLink{"Restore to …", chooseRestorePath(p.Ref, p.Ref.GetApp()+":")})
+	}
+	if volume.GetBackups() != nil && !prepare.HasWriter(volume) {
+		p.Actions = append(p.Actions, pageLink{"Restore on another machine", p.Path("restore")})
+	}
+	if volume.GetCopies() != nil {
+		p.Location = `Its backups are only on the machines. For backups elsewhere, run "waypoint backup setup".`
+	}
 	if volume.GetProblem() != "" {
 		p.Problems = append(p.Problems, warning(capital(volume.GetProblem())))
 	}
@@ -96,42 +105,13 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 	for _, holder := range copies.GetHolders() {
 		p.Places = append(p.Places, holderPlace(copies, holder, now))
 	}
-	for _, s := range prepare.Restorable(copies) {
-		p.addPast(backupEvent{
-			At:      s.GetCreatedAt(),
-			State:   usual("Snapshot before " + snapshotOccasion(s)),
-			Detail:  describeSnapshotSize(copies.SnapshotSize(s.GetId())),
-			Restore: p.Path("snapshots", s.GetId()),
-		})
-	}
 	for _, e := range copies.GetEvictions() {
 		p.addPast(backupEvent{
 			At:     e.GetEvictedAt(),
-			State:  inactive("Deleted the snapshot before " + snapshotOccasion(e.GetSnapshot())),
+			State:  inactive("Deleted the backup of " + exact(e.GetSnapshot().GetCreatedAt())),
 			Detail: "The store on " + e.GetMachine() + " was filling up.",
 		})
 	}
-}
-
-func describeSnapshotSize(size *copiespb.SnapshotSize) string {
-	if size == nil {
-		return ""
-	}
-	return fmt.Sprintf("It holds %s, and deleting it frees %s.",
-		amount.Bytes(size.GetHeldBytes()), amount.Bytes(size.GetExclusiveBytes()))
-}
-
-func snapshotOccasion(s *copiespb.Snapshot) string {
-	switch s.GetKind() {
-	case copiespb.Snapshot_KIND_RESTORE:
-		return "a restore"
-	case copiespb.Snapshot_KIND_TAKEOVER:
-		return "a takeover"
-	}
-	if s.GetApp() == "" {
-		return "an update of other apps"
-	}
-	return s.GetApp() + " " + version(s.GetVersion())
 }
 
 func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time) storagePlace {
@@ -168,7 +148,6 @@ func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time
 func (p *storagePage) addVolumeBackups(backups *volumepb.Backups) {
 	p.Backups = backups.GetStatus()
 	p.CanBackUp = backups.On()
-	p.Actions = append(p.Actions, pageLink{"Restore to …", p.Path("restore")})
 	contents := backups.GetContents()
 	if backups.On() {
 		p.Every = amount.Span(backups.GetSchedule().GetEvery().AsDuration())
@@ -185,8 +164,7 @@ func (p *storagePage) addVolumeBackups(backups *volumepb.Backups) {
 }
 
 func (p *storagePage) volumeBackupEvent(title string, at *timestamppb.Timestamp) backupEvent {
-	path := withQuery(p.Path("restore", "confirm"), "at", timeParameter(at))
-	return backupEvent{At: at, State: usual(title), Restore: path}
+	return backupEvent{At: at, State: usual(title), Restore: restoreToPath(p.Ref, p.Ref.GetApp()+":", at)}
 }
 
 // addVolumeJobs adds the restores, the work that goes on, and the backups between the oldest and the newest one.
@@ -207,7 +185,7 @@ func (p *storagePage) addVolumeJobs(backups *volumepb.Backups, newestFirst []*jo
 		e := backupEvent{At: job.GetEndedAt()}
 		switch {
 		case job.GetEndedAt() == nil:
-			e.State, e.Detail = busy(capital(job.GetSpec().Verb())), jobProgress(job)
+			e.State, e.Detail = busy(jobTitle(job)), jobProgress(job)
 		case operation == jobpb.Operation_OPERATION_VOLUME_BACKUP && succeeded && isBetween:
 			e = p.volumeBackupEvent("Backup", job.GetAssignedAt())
 		case operation != jobpb.Operation_OPERATION_VOLUME_RESTORE:

@@ -2,14 +2,12 @@ package ui
 
 import (
 	"fmt"
-	"slices"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
 	"waypoint/client/prepare"
-	"waypoint/errs"
 )
 
 // findBackedUpVolume returns the volume in the page's address if it has backups, and where its jobs can run.
@@ -53,6 +51,7 @@ func backUpVolume(v *view) (string, error) {
 }
 
 // chooseBackupDialog asks for a time and a machine, and leads to restoreVolumeDialog with a time that no longer moves.
+// Unlike restoreDialog, it can bring back a volume whose machine is lost.
 func chooseBackupDialog(v *view) (*dialog, error) {
 	volume, hosts, err := findBackedUpVolume(v)
 	if err != nil {
@@ -108,36 +107,6 @@ func restoreVolumeDialog(v *view) (*dialog, error) {
 	d.Effects = []string{prepare.DescribeRestore(volume, spec.GetTarget().GetHost(), until, v.now.UTC())}
 	d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.workspaceRef(), prepare.SavedAt(volume, until)))
 	d.run = func() (string, error) { return submit(v, spec) }
-	return d, nil
-}
-
-func restoreSnapshotDialog(v *view) (*dialog, error) {
-	copies, _, err := findCopies(v)
-	if err != nil {
-		return nil, err
-	}
-	snapshots := prepare.Restorable(copies)
-	at := slices.IndexFunc(snapshots, func(s *copiespb.Snapshot) bool { return s.GetId() == v.PathValue("id") })
-	if at < 0 {
-		return nil, errs.New(errs.NotFound, "volume %s does not have this snapshot any more", copies.GetName())
-	}
-	snapshot := snapshots[at]
-	d := volumeDialog(v, "Restore")
-	d.Name = copies.GetName()
-	d.Subject = copiesSubject(copies)
-	d.Effects = []string{
-		fmt.Sprintf("Volume %s goes back to its files of %s, from before %s.",
-			copies.GetName(), exact(snapshot.GetCreatedAt()), snapshotOccasion(snapshot)),
-		"Its apps restart in their present versions. The present files are kept as a snapshot.",
-	}
-	d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.workspaceRef(), snapshot.GetCreatedAt().AsTime()))
-	d.run = func() (string, error) {
-		_, err := copiespb.NewCopiesServiceClient(v.changes()).Restore(v.ctx, &copiespb.RestoreRequest{
-			Project: copies.GetProject(), Workspace: copies.GetWorkspace(), Name: copies.GetName(),
-			SnapshotId: snapshot.GetId(),
-		})
-		return d.Back.Path, err
-	}
 	return d, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"mime"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	volumefiles "waypoint/client/files"
 	"waypoint/errs"
@@ -29,25 +31,34 @@ const (
 
 // filesPage lists a directory of a volume. Each listing is a job, so the page is not kept up to date.
 type filesPage struct {
-	Ref   *apppb.Ref
-	Dir   string // begins with a slash
-	Files []fileRow
-	Next  string // the path of the page with the following entries, if there are any
+	Ref    *apppb.Ref
+	Backup *backupView // nil for the present files
+	Dir    string      // begins with a slash
+	Files  []fileRow
+	Next   string // the path of the page with the following entries, if there are any
 }
 
 // fileRow is an entry of a directory.
 type fileRow struct {
 	filetree.Entry
-	Name, Bytes    string
-	Modified       *timestamppb.Timestamp
-	Open, Download string // the paths of its links, where they apply
+	Name, Bytes             string
+	Modified                *timestamppb.Timestamp
+	Open, Download, Restore string // the paths of its links, where they apply
 }
 
 // filePath returns the file or directory in the page's address.
 func (v *view) filePath() string { return path.Clean("/" + v.URL.Query().Get("path")) }
 
-// useFiles opens the file or directory in the page's address.
-func (v *view) useFiles(access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
+// backupOfFiles returns the backup in the page's address, or nil.
+func (v *view) backupOfFiles() (*backupView, error) {
+	if !v.URL.Query().Has("backup") {
+		return nil, nil
+	}
+	return findBackup(v, v.URL.Query().Get("backup"))
+}
+
+// useFiles opens the file or directory in the page's address, in a backup unless that is nil.
+func (v *view) useFiles(backup *backupView, access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
 	if !utf8.ValidString(v.filePath()) {
 		return errs.New(errs.Invalid, "the name %q is not UTF-8: download the directory that contains it", v.filePath())
 	}
@@ -56,12 +67,24 @@ func (v *view) useFiles(access jobpb.FilesWork_Access, use func(filetree.Tree) e
 		Project: ref.GetProject(), Workspace: ref.GetWorkspace(), Volume: ref.GetApp(),
 		Path: v.filePath(), Access: access,
 	}
+	if backup != nil {
+		volumes := backup.GetVolumes()
+		at := slices.IndexFunc(volumes, func(volume *historypb.Volume) bool { return volume.GetName() == ref.GetApp() })
+		if at < 0 || volumes[at].GetReadAt() == nil {
+			return errs.New(errs.NotFound, "backup %s cannot show the files of volume %s", backup.GetId(), ref.GetApp())
+		}
+		options.At = volumes[at].GetReadAt()
+	}
 	return volumefiles.Use(v.ctx, v.changes(), options, use)
 }
 
 func loadFiles(v *view) (any, error) {
-	p := &filesPage{Ref: v.storageRef(), Dir: v.filePath()}
-	err := v.useFiles(jobpb.FilesWork_ACCESS_LIST, func(tree filetree.Tree) error {
+	backup, err := v.backupOfFiles()
+	if err != nil {
+		return nil, err
+	}
+	p := &filesPage{Ref: v.storageRef(), Backup: backup, Dir: v.filePath()}
+	err = v.useFiles(backup, jobpb.FilesWork_ACCESS_LIST, func(tree filetree.Tree) error {
 		return p.list(tree, v.URL.Query().Get("after"))
 	})
 	return p, err
@@ -87,6 +110,7 @@ func (p *filesPage) list(tree filetree.Tree, after string) error {
 func (p *filesPage) row(entry filetree.Entry) fileRow {
 	row := fileRow{Entry: entry, Name: entry.Path, Modified: timestamppb.New(entry.ModTime)}
 	file := path.Join(p.Dir, entry.Path)
+	row.Restore = p.Restore(file)
 	switch entry.Mode.Type() {
 	case fs.ModeDir:
 		row.Name += "/"
@@ -101,7 +125,19 @@ func (p *filesPage) row(entry filetree.Entry) fileRow {
 
 // Link returns the path of the page "files" or "download" for a file of the volume.
 func (p *filesPage) Link(page, file string) string {
-	return withQuery(partPath("volume", p.Ref, page), "path", file)
+	link := withQuery(partPath("volume", p.Ref, page), "path", file)
+	if p.Backup == nil {
+		return link
+	}
+	return withQuery(link, "backup", p.Backup.GetId())
+}
+
+// Restore returns the path of the question that brings a file back from the page's backup, or "" without one.
+func (p *filesPage) Restore(file string) string {
+	if p.Backup == nil {
+		return ""
+	}
+	return p.Backup.Restore(p.Ref.GetApp() + ":" + file)
 }
 
 // Parents returns the links to the directories above this one, from the top.
@@ -117,8 +153,12 @@ func (p *filesPage) Parents() []pageLink {
 
 // downloadFile sends a file of a volume, or a directory as a tar archive.
 func downloadFile(v *view, w http.ResponseWriter) error {
+	backup, err := v.backupOfFiles()
+	if err != nil {
+		return err
+	}
 	body := &attachment{w: w, name: path.Base(v.PathValue("name") + v.filePath())}
-	return body.finish(v.useFiles(jobpb.FilesWork_ACCESS_READ, func(tree filetree.Tree) error {
+	return body.finish(v.useFiles(backup, jobpb.FilesWork_ACCESS_READ, func(tree filetree.Tree) error {
 		return body.copyFrom(tree, v.filePath())
 	}))
 }

@@ -1,0 +1,114 @@
+//go:build linux && faults
+
+package restore
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"waypoint/internal/wait"
+	"waypoint/test/dockerd"
+)
+
+// TestLossesComeBackInABrowser loses an upload, a table and a good version. It brings each back in the web UI, and
+// undoes that. The cluster gets its bucket after the first loss.
+func TestLossesComeBackInABrowser(t *testing.T) {
+	s := startMachine(t)
+	s.write("waypoint.hcl", fmt.Sprintf(projectFile, dockerd.PostgresMajor(), ""))
+	s.up("busybox", "old")
+	s.createData()
+	s.paint("amber")
+	b := s.openBrowser()
+	s.loseAnUpload(b)
+	s.setUpBucket(s.startStore())
+	s.loseATable(b)
+	s.loseAVersion(b)
+	b.open("/p/shop")
+	b.picture("project")
+	b.press("All backups")
+	b.shows("Released web v2", "in the bucket", "on the machines")
+	b.picture("backups")
+	b.open("/jobs")
+	b.shows("Restore uploads:/colors/amber of shop", "Restore database db of shop", "Back up shop")
+	b.picture("jobs")
+}
+
+// restore answers the question, which must have the texts, and waits for the result.
+func (b *browser) restore(name string, texts ...string) {
+	b.t.Helper()
+	b.shows(append(texts, "Restore it?")...)
+	b.picture(name + "-question")
+	b.press("Restore")
+	b.awaitJob()
+	b.picture(name + "-job")
+}
+
+// undo undoes the last restore from the project's page.
+func (b *browser) undo(name string, texts ...string) {
+	b.t.Helper()
+	b.open("/p/shop")
+	b.press("Undo")
+	b.restore(name+"-undo", texts...)
+}
+
+func (s shop) loseAnUpload(b *browser) {
+	b.open("/p/shop")
+	b.press("Back up now")
+	b.awaitJob()
+	s.shell("cd /uploads/colors; rm amber; echo later >later")
+	wantFiles := func(want string) {
+		s.Helper()
+		if got := s.shell("echo $(cat /uploads/colors/*)"); got != want {
+			s.Fatalf("the files have %q, want %q", got, want)
+		}
+	}
+	b.press("Open shop")
+	b.press("Requested backup")
+	b.picture("backup")
+	b.press("Files of uploads")
+	b.press("colors/")
+	b.picture("files")
+	if got := b.text(`fetch(document.querySelector("[aria-label='Download amber']").href).then(r => r.text())`); got != "amber\n" {
+		s.Fatalf("the download has %q", got)
+	}
+	b.press("Restore amber")
+	b.restore("upload", "uploads:/colors/amber comes back", "on the machines")
+	wantFiles("amber later")
+	b.press("Undo")
+	b.restore("upload-undo", "those that the backup lacks are deleted")
+	wantFiles("later")
+	s.shell("cd /uploads/colors; rm later; echo amber >amber")
+}
+
+func (s shop) loseATable(b *browser) {
+	s.run("backup", "now")
+	s.paint("blue")
+	at := time.Now().UTC().Truncate(time.Second).Add(time.Second)
+	wait.For(s, patience, "the second to which the database returns has passed", func() bool { return time.Since(at) > time.Second })
+	s.sql("db", "DROP TABLE colors")
+	b.open("/data/shop/database/db")
+	b.press("Restore to")
+	b.fill("at", at.Format(time.DateTime))
+	b.picture("time")
+	b.press("Continue")
+	b.restore("table", "Database db returns to "+at.Format(time.DateTime))
+	s.wantData("old", "amber", "blue")
+	b.undo("table", "Database db returns to")
+	if got := s.sql("db", "SELECT to_regclass('colors') IS NULL"); got != "t" {
+		s.Fatal("the table is still there after the undo")
+	}
+	s.sql("db", "CREATE TABLE colors (id serial, color text); INSERT INTO colors (color) VALUES ('amber'), ('blue')")
+}
+
+func (s shop) loseAVersion(b *browser) {
+	s.up("busybox", "new")
+	s.paint("coral")
+	b.open("/projects/shop/backups")
+	b.press("Backup before up of web/v2")
+	b.press("Restore the whole site")
+	b.restore("site", "Workspace default of project shop returns to", "are dropped")
+	s.wantData("old", "amber", "blue")
+	b.undo("site", "Workspace default of project shop returns to")
+	s.wantData("new", "amber", "blue", "coral")
+}
