@@ -7,6 +7,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/bucketpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/rpc/rpctest"
@@ -26,4 +27,22 @@ func TestABackupKeepsOnlyOtherBackupsWaiting(t *testing.T) {
 	b.mustBeQueued(second)
 	b.finish(first)
 	b.running(second)
+}
+
+func TestADatabaseIsBackedUpInAClusterWithoutVolumesOrABucket(t *testing.T) {
+	b := newShop(t)
+	rpctest.Put(b.Fixture, &databasepb.Database{
+		Id:    "db",
+		App:   &apppb.Ref{Project: "shop", App: "db", Workspace: "default"},
+		Spec:  &databasepb.Spec{Engine: "postgres"},
+		State: databasepb.State_STATE_READY,
+	})
+	b.attach("only", func(r *runnerpb.Runner) { r.Build = version.Build() })
+	b.term(new(atomic.Int64))
+	b.running(b.submitSpec(&jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP,
+		Project:   "shop",
+		Workspace: "default",
+		Backup:    &jobpb.BackupWork{OnMachines: true},
+	}))
 }

@@ -86,7 +86,7 @@ func assign(
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
 // machine or its server's is down, although it is still attached.
 func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected []Assignment) {
-	if !c.tx.HasCopies() && !c.expectsParts && c.tx.Bucket() == nil && !slices.ContainsFunc(c.tx.Projects(), hasVolumes) {
+	if !c.expectsParts && !hasData(c.tx) { // This spares a look at a long queue.
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
@@ -105,7 +105,11 @@ func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected [
 	return selected
 }
 
-func hasVolumes(p *projectpb.Project) bool { return len(p.GetVolumes()) > 0 }
+// hasData reports whether the cluster has a volume, a database or a bucket.
+func hasData(tx *state.Tx) bool {
+	hasVolumes := func(p *projectpb.Project) bool { return len(p.GetVolumes()) > 0 }
+	return tx.HasCopies() || tx.Bucket() != nil || slices.ContainsFunc(tx.Projects(), hasVolumes) || len(tx.Databases(nil)) > 0
+}
 
 // isBlocked reports whether a job must wait for one that runs.
 func isBlocked(tx *state.Tx, job *jobpb.Job) bool {
