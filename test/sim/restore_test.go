@@ -74,10 +74,15 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 			fetchDatabase(a, r, saved, data[saved.GetName()])
 		}
 		forVolumes(jobpb.CheckpointWork_STEP_FETCH)
+		var undo *checkpointpb.Checkpoint
 		if r.GetPhase() == projectpb.Restore_PHASE_FETCHING && a.spec.GetCheckpoint().GetKeepsPresent() {
-			keepPresent(a)
+			undo = keepPresent(a)
 		}
 		advanceRestore(a, &workspacepb.AdvanceRequest{Phase: projectpb.Restore_PHASE_INCOMPLETE})
+		if undo != nil {
+			promiseWayBack(a.site, undo)
+			a.reach("the backup before a restore in steps")
+		}
 		awaitReaders(a)
 		destroyApps(a)
 		begin()
@@ -100,14 +105,13 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 	}
 }
 
-// keepPresent takes a kept checkpoint. Only "waypoint restore" without force depends on it.
-func keepPresent(a *attempt) {
-	if a.spec.GetCheckpoint().GetRestore() == nil || a.isForced() {
-		_ = try(func() { takeCheckpointOnce(a, false) })
-		return
+// keepPresent takes a kept checkpoint. A restore with force, or one of "waypoint backup restore", may go on without it.
+func keepPresent(a *attempt) (c *checkpointpb.Checkpoint) {
+	if a.spec.GetCheckpoint().GetRestore() != nil && !a.isForced() {
+		return takeCheckpoint(a)
 	}
-	promiseWayBack(a.site, takeCheckpoint(a))
-	a.reach("the backup before a restore in steps")
+	_ = try(func() { c = takeCheckpointOnce(a, false) }) // The job only warns.
+	return c
 }
 
 // awaitReaders waits for the jobs that use the workspace's volumes beside this one.

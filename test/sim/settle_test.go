@@ -9,6 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
+	"waypoint/api/historypb"
 	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
@@ -126,6 +127,11 @@ func finishOperations(p *process, s *site) {
 	}
 	if fork := p.tx.Fork(project, s.workspace); fork != nil && !fork.GetComplete() {
 		runWorkspaceDestroy(p, s)
+	}
+	for _, v := range s.volumes() {
+		if v.GetFill() != nil { // The restore of a deleted volume was interrupted.
+			runPlan(p, &historypb.PlanRequest{Project: project, Workspace: s.workspace, Target: v.GetName()})
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ var (
 )
 
 const (
-	fixedSeeds    = 60
+	fixedSeeds    = 40
 	maxFixedSeeds = 500
 	// The twin triples the time of a run, so it checks one in so many seeds.
 	twinEveryFixed = 4

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"strings"
 	"time"
 
@@ -169,17 +170,22 @@ func returnData(a *attempt, from source) {
 	if from.forVolumes == nil {
 		check(state.CheckSnapshots(a.tx, from.Checkpoint))
 	}
-	a.site.beginReplacement("the return to "+from.GetId()+" in update "+updateOf(a).GetId(), from.data)
+	wanted := maps.Clone(from.data)
+	snapshotIDs := map[string]string{}
+	for _, v := range a.site.volumes() {
+		saved, initial := from.Volume(v.GetName()), v.InitialSnapshot()
+		switch {
+		case saved == nil && from.isWhole && initial != nil:
+			snapshotIDs[v.GetId()] = initial.GetId()
+			wanted[v.GetName()] = a.storage.filesOf(initial.GetRound())
+		case from.forVolumes == nil:
+			snapshotIDs[v.GetId()] = saved.GetSnapshotId()
+		}
+	}
+	a.site.beginReplacement("the return to "+from.GetId()+" in update "+updateOf(a).GetId(), wanted)
 	var failures []error
 	for _, v := range a.site.volumes() {
-		snapshotID := ""
-		switch saved := from.Volume(v.GetName()); {
-		case saved == nil && from.isWhole:
-			snapshotID = v.InitialSnapshot().GetId()
-		case from.forVolumes == nil:
-			snapshotID = saved.GetSnapshotId()
-		}
-		if snapshotID != "" {
+		if snapshotID := snapshotIDs[v.GetId()]; snapshotID != "" {
 			failures = append(failures, try(func() { returnVolume(a, v, snapshotID) }))
 		}
 	}

@@ -49,7 +49,7 @@ func userCommands() []userCommand {
 		{"volume restore", 2, runVolumeRestore},
 		{"volume remove", 2, runVolumeRemove},
 		{"database connect", 2, runDatabaseConnect},
-		{"database destroy", 1, runDatabaseDestroy},
+		{"database destroy", 2, runDatabaseDestroy},
 		{"machine drain", 1, runMachineDrain},
 		{"machine reboot", 2, runMachineReboot},
 		{"machine patch", 1, runMachinePatch},
@@ -57,8 +57,9 @@ func userCommands() []userCommand {
 	}
 }
 
-// useAtRandom starts a site, and types random commands, most of them before the last one has ended.
-func useAtRandom(p *process) {
+// useAtRandom starts a site, and types random commands, most of them before the last one has ended. The opening
+// may be nil.
+func useAtRandom(p *process, opening func(*process, *site)) {
 	// Each run leaves out some commands, so that the others meet more often.
 	var menu []userCommand
 	for _, c := range userCommands() {
@@ -76,9 +77,13 @@ func useAtRandom(p *process) {
 	}
 	haveEnded := func() bool { return !slices.ContainsFunc(typed, func(p *process) bool { return !p.ended }) }
 
-	if p.chance(0.2) {
+	switch {
+	case opening != nil:
+		startSite(p, p.site(mainWorkspace))
+		opening(p, p.site(mainWorkspace))
+	case p.chance(0.2):
 		begin(userCommand{name: "import", run: runImport}, p.site(mainWorkspace))
-	} else {
+	default:
 		startSite(p, p.site(mainWorkspace))
 	}
 	p.faults.begin(p.world)

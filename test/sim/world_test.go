@@ -76,6 +76,11 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 	}
 	w.shape = shape{volumes: []string{"files", "media"}[:1+w.random.IntN(2)], hasDatabase: w.chance(0.7)}
 	w.shape.hasBucket = w.chance(0.75)
+	opening := openingOf(seed)
+	if opening != nil {
+		w.shape.hasDatabase = true
+		w.shape.hasBucket = true
+	}
 	w.tracef("the project has the volumes %v; a database: %t; a bucket: %t", w.shape.volumes, w.shape.hasDatabase, w.shape.hasBucket)
 	for _, name := range []string{"a", "b", "c"} {
 		w.machines = append(w.machines, newMachine(w, name))
@@ -83,7 +88,7 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 	main := spawn(w, "user", func(p *process) {
 		err := try(func() {
 			setUp(p)
-			useAtRandom(p)
+			useAtRandom(p, opening)
 			settle(p)
 		})
 		if err != nil {
