@@ -24,7 +24,7 @@ func backupListCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List the backups of a workspace",
 		Help: `A backup is an earlier state of a site, on the machines or in the bucket. The list begins with the newest one,
-and "waypoint restore" goes back to any of them. SIZE counts the data whose size is known.
+and "waypoint restore" goes back to any of them. The size of a database is known only in the bucket.
 
 Backups in the bucket outlive their workspace. Only admins see those of a destroyed project.`,
 		Examples: `waypoint backup list -project=shop`,

@@ -86,8 +86,10 @@ func reasonOf(job *jobpb.Job) (_ backuppb.Reason, target string) {
 	spec := job.GetSpec()
 	restore := spec.GetCheckpoint().GetRestore()
 	switch {
+	case restore.GetVolume() != "": // The colon tells it from a database of the same name.
+		return backuppb.Reason_REASON_RESTORE, restore.GetVolume() + ":"
 	case restore != nil || spec.RestoresWorkspace():
-		return backuppb.Reason_REASON_RESTORE, cmp.Or(restore.GetVolume(), restore.GetDatabase())
+		return backuppb.Reason_REASON_RESTORE, restore.GetDatabase()
 	case !spec.BacksUpWorkspace():
 		return backuppb.Reason_REASON_UNSPECIFIED, ""
 	case job.GetCreatedBy() == "":

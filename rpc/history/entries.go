@@ -137,6 +137,9 @@ func (w *workspace) listParts(e *entry) {
 			e.Bytes += db.GetBytes()
 		}
 	}
+	if e.saved == nil && len(e.GetDatabases()) > 0 { // Nobody has measured them, and the rest alone would mislead.
+		e.Bytes = 0
+	}
 }
 
 // keepsDatabase reports whether a database can return to the kept checkpoint of an entry.
@@ -162,7 +165,7 @@ func describeSnapshots(e *entry) {
 	switch s.GetKind() {
 	case copiespb.Snapshot_KIND_RESTORE:
 		e.Reason = backuppb.Reason_REASON_RESTORE
-		e.Target = e.GetVolumes()[0].GetName()
+		e.Target = e.GetVolumes()[0].GetName() + ":"
 	case copiespb.Snapshot_KIND_TAKEOVER:
 		e.Reason = backuppb.Reason_REASON_TAKEOVER
 	case copiespb.Snapshot_KIND_DEPLOYMENT:
@@ -204,11 +207,11 @@ func occasionOf(b *historypb.Backup, change *checkpointpb.Kept) string {
 	case backuppb.Reason_REASON_REQUEST:
 		return "requested"
 	case backuppb.Reason_REASON_RELEASE:
-		return "after a release"
+		return "after a change"
 	case backuppb.Reason_REASON_UPDATE:
 		return before + change.GetVerb() + of(b.GetDeployments()...)
 	case backuppb.Reason_REASON_RESTORE:
-		return before + "restore" + of(b.GetTarget())
+		return before + "restore" + of(strings.TrimSuffix(b.GetTarget(), ":"))
 	case backuppb.Reason_REASON_REMOVAL:
 		return before + "removal" + of(b.GetTarget())
 	case backuppb.Reason_REASON_TAKEOVER:

@@ -105,7 +105,7 @@ func (p volumePlanner) planVolume(name string) error {
 		if !record.Missing() {
 			p.sayMayNotFit()
 			p.say("The volume's apps stop while its files are replaced.")
-			p.keepVolume(record, name)
+			p.keepVolume(record, name+":")
 		}
 		p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record).BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
 	}

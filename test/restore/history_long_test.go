@@ -4,6 +4,7 @@ package restore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -152,8 +153,19 @@ func TestDeletedDataComesBackFromItsLastBackup(t *testing.T) {
 	s.wantData("again", "amber", "blue", "coral", "denim")
 
 	s.paint("ebony")
-	s.run(wayBack("workspace", "destroy", "-confirm=default", "default")...)
+	restoreAll := wayBack("workspace", "destroy", "-confirm=default", "default")
+	s.wantVolumeAlone(restoreAll, "ebony")
+	s.run(append(restoreAll, "-auto-approve")...)
 	s.wantData("again", "amber", "blue", "coral", "denim", "ebony")
+}
+
+// wantVolumeAlone brings back only the volume of a destroyed workspace, whose newest file must have a color.
+func (s shop) wantVolumeAlone(restoreAll []string, color string) {
+	s.Helper()
+	s.run(append(slices.Clone(restoreAll), "uploads")...)
+	if archive := s.output("volume", "cp", "uploads:/newest", "-"); !strings.Contains(archive, color) {
+		s.Errorf("the volume's file is %q, want %s in it", archive, color)
+	}
 }
 
 func TestPlainVolumesGoBackInSteps(t *testing.T) {
@@ -179,4 +191,7 @@ func TestPlainVolumesGoBackInSteps(t *testing.T) {
 	}
 	s.restore(undo...)
 	s.wantData("old", "amber", "blue")
+
+	s.run("workspace", "destroy", "-no-backup", "-confirm=default", "default")
+	s.wantVolumeAlone([]string{"restore", backup}, "amber")
 }

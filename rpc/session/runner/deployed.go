@@ -39,7 +39,9 @@ func deployed(tx *state.Tx, spec *jobpb.Spec) *runnerpb.Deployed {
 		}
 	}
 	for _, db := range tx.Databases(workspace) {
-		all.Databases = append(all.Databases, db.Name())
+		if !state.IsKeptForBackup(db) { // It ends by itself, so nobody is to be told to destroy it.
+			all.Databases = append(all.Databases, db.Name())
+		}
 	}
 	return all
 }
