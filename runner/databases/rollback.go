@@ -14,6 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -231,7 +232,8 @@ func (r Rollback) openSource(ctx context.Context, list []*databasepb.Status) (*t
 // inheritedArchives returns the repositories that the successor of a database keeps. Its history ends at a checkpoint.
 func inheritedArchives(db *databasepb.Database, c *checkpointpb.Checkpoint, now time.Time) []*databasepb.Archive {
 	list := slices.DeleteFunc(db.Archives(), func(a *databasepb.Archive) bool {
-		return a.GetUntil() != nil && !db.Keeps(a.GetUntil().AsTime(), now)
+		until := a.GetUntil().AsTime()
+		return a.GetUntil() != nil && !db.Keeps(until, now) && now.Sub(until) > backup.KeepRequested
 	})
 	list[len(list)-1].Until = c.GetTakenAt()
 	return list[max(0, len(list)-databasepb.MaxPredecessors):]
