@@ -1277,7 +1277,9 @@ type FilesRestore struct {
 	ToPath   string `protobuf:"bytes,1,opt,name=to_path,json=toPath,proto3" json:"to_path,omitempty"`
 	ToVolume string `protobuf:"bytes,2,opt,name=to_volume,json=toVolume,proto3" json:"to_volume,omitempty"`
 	// delete also deletes the files at the path that the backup lacks.
-	Delete        bool `protobuf:"varint,3,opt,name=delete,proto3" json:"delete,omitempty"`
+	Delete bool `protobuf:"varint,3,opt,name=delete,proto3" json:"delete,omitempty"`
+	// needs_snapshot says that the job's time is that of a snapshot. The job fails if that snapshot has ended.
+	NeedsSnapshot bool `protobuf:"varint,4,opt,name=needs_snapshot,json=needsSnapshot,proto3" json:"needs_snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1329,6 +1331,13 @@ func (x *FilesRestore) GetToVolume() string {
 func (x *FilesRestore) GetDelete() bool {
 	if x != nil {
 		return x.Delete
+	}
+	return false
+}
+
+func (x *FilesRestore) GetNeedsSnapshot() bool {
+	if x != nil {
+		return x.NeedsSnapshot
 	}
 	return false
 }
@@ -3065,11 +3074,12 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\vACCESS_LIST\x10\x01\x12\x0f\n" +
 	"\vACCESS_READ\x10\x02\x12\x10\n" +
 	"\fACCESS_WRITE\x10\x03\x12\x12\n" +
-	"\x0eACCESS_REPLACE\x10\x04\"c\n" +
+	"\x0eACCESS_REPLACE\x10\x04\"\x8a\x01\n" +
 	"\fFilesRestore\x12\x1e\n" +
 	"\ato_path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06toPath\x12\x1b\n" +
 	"\tto_volume\x18\x02 \x01(\tR\btoVolume\x12\x16\n" +
-	"\x06delete\x18\x03 \x01(\bR\x06delete\"\xd2\x03\n" +
+	"\x06delete\x18\x03 \x01(\bR\x06delete\x12%\n" +
+	"\x0eneeds_snapshot\x18\x04 \x01(\bR\rneedsSnapshot\"\xd2\x03\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +

@@ -146,6 +146,7 @@ func (p volumePlanner) addVolumeJob(operation jobpb.Operation, record *deploymen
 func (p volumePlanner) addFilesJob(record *deploymentpb.Volume, source volumeSource, name string, work *jobpb.FilesRestore) {
 	spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_FILES, record)
 	spec.BackupAt = source.readAt
+	work.NeedsSnapshot = source.entry != nil && source.entry.snapshots[record.GetName()] != nil
 	spec.Files = &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_WRITE, Path: name, Restore: work}
 }
 

@@ -27,6 +27,12 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 	target := cmp.Or(work.GetToPath(), name)
 	writer := withFiles(j, cmp.Or(work.GetToVolume(), j.Spec.GetVolume()), target, jobpb.FilesWork_ACCESS_WRITE)
 
+	if work.GetNeedsSnapshot() {
+		source, err := reader.source(ctx)
+		if err := cmp.Or(err, source.checkHasSnapshot(j.Spec.GetBackupAt().AsTime())); err != nil {
+			return "", err
+		}
+	}
 	isLacking := false
 	err = useFiles(ctx, reader, func(from filetree.Tree) error {
 		top, err := filetree.Stat(from, name)

@@ -64,6 +64,15 @@ func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 	return s, nil
 }
 
+// checkHasSnapshot fails if an older snapshot would take the place of the one of a time.
+func (s Source) checkHasSnapshot(at time.Time) error {
+	if s.Snapshot != nil && s.Snapshot.GetCreatedAt().AsTime().Equal(at) {
+		return nil
+	}
+	return errs.New(errs.NotFound, `the backup of %s has ended meanwhile, so nothing was changed: `+
+		`choose another from "waypoint backup list"`, TimeText(at))
+}
+
 // Fork is a job that forks a workspace, or a part of such a job.
 type Fork struct{ *Job }
 

@@ -41,5 +41,8 @@ func TestAForkOfThePastGetsTheNewestDataUpToItsTime(t *testing.T) {
 		if (err != nil) != hasNothing || missesBackup || got.Snapshot.GetCreatedAt().GetSeconds() != lastSnapshot {
 			t.Fatalf("seed %d: at %d of %v: snapshot %v, backups %t (%v)", seed, at, v, got.Snapshot, got.TriesBackups, err)
 		}
+		if err := got.checkHasSnapshot(time.Unix(at, 0)); (err == nil) != (lastSnapshot == at) {
+			t.Fatalf("seed %d: the last snapshot until %d is of %d, but the check says %v", seed, at, lastSnapshot, err)
+		}
 	}
 }
