@@ -60,7 +60,9 @@ func (x *Spec) OccupiesSlot() bool { return !x.SavesCheckpoint() && !x.ServesFil
 func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRITE }
 
 // HasParts reports whether the job may submit parts.
-func (x *Spec) HasParts() bool { return x.has(hasParts) || x.GetCheckpoint().GetRestore().GetFromBucket() }
+func (x *Spec) HasParts() bool {
+	return x.has(hasParts) || x.GetCheckpoint().GetRestore().GetFromBucket()
+}
 
 // IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.
 func (x *Spec) IsPart() bool { return x.GetOperation() == Operation_OPERATION_WORKSPACE_PART }
