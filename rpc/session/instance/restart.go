@@ -40,7 +40,7 @@ func (a *attachment) sendGrant(row *deploymentpb.Instance) {
 	grant := row.GetRestartGrant()
 	sameStream := row.GetNodeBoot() == a.row.GetNodeBoot() && row.GetGeneration() == a.row.GetGeneration()
 	sameChild := grant.GetStarts() == a.row.GetChildStarts()
-	wantsRestart := len(a.row.GetRestartWanted()) > 0
+	wantsRestart := len(a.row.GetRestartWanted()) > 0 && bytes.Equal(grant.GetConfig(), a.row.GetRestartWanted())
 	if !sameStream || !sameChild || !wantsRestart || proto.Equal(a.grant, grant) {
 		return
 	}
@@ -63,7 +63,7 @@ func (a *attachment) sendGrant(row *deploymentpb.Instance) {
 func (a *attachment) resendGrant() {
 	a.grant = nil
 	row := a.registry.cfg.Node.Store.Read().Instance(a.row.GetId())
-	if row.RestartDue() && bytes.Equal(row.GetRestartGrant().GetConfig(), a.row.GetRestartWanted()) {
+	if row.RestartDue() {
 		a.sendGrant(row)
 	}
 }
