@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"waypoint/api/copiespb"
-	"waypoint/api/workspacepb"
+	"waypoint/api/historypb"
 	"waypoint/client/prepare"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -206,7 +206,7 @@ func (a *action) prepareSnapshotRestore() {
 
 // newestBackup returns when the guestbook's newest whole backup was taken.
 func (a *action) newestBackup() (taken time.Time) {
-	var list workspacepb.ListBackupsResponse
+	var list historypb.Listing
 	a.Until(recovery, func() error { return askJSON(a.Lab, &list, "backup", "list") })
 	for _, c := range list.GetCheckpoints() {
 		if !c.GetPartial() {
