@@ -96,6 +96,9 @@ func (p databasePlanner) planDatabase(name string) error {
 		return err
 	}
 	if as := p.req.GetAs(); as != "" {
+		if p.database(as).GetState() == databasepb.State_STATE_READY { // A repeated job goes on with an incomplete copy.
+			return errs.New(errs.AlreadyExists, "there is a database %s already: choose another name with -as", as)
+		}
 		p.say("The new database %s gets the data that %s had at %s.", as, name, source.text)
 		p.plan.Done = fmt.Sprintf(`Look at the copy with "%s".`, p.command("database connect", as))
 		return p.addDatabaseCopy(name, as, source)

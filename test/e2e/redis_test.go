@@ -87,9 +87,12 @@ func restoresRedisInTheWebUI(t *testing.T, c *harness.Cluster, asApp func(want, 
 		return nil
 	}))
 	w.follow("Restore")
+	w.follow("More options")
 	w.send(url.Values{"as": {"cache"}})
 	w.find("there is a database cache already")
 	w.send(url.Values{"as": {"copy"}})
+	w.find("The new database copy gets the data that cache had")
+	w.send(url.Values{})
 	w.awaitJob()
 	w.follow("Open copy")
 	w.follow("Replace cache with copy")

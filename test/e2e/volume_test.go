@@ -133,9 +133,8 @@ func (u *volumeUser) restoresInTheWebUI() {
 	w.backUp()
 	u.shell(`echo spoiled >dir/file`)
 	w.follow("Restore")
-	w.send(url.Values{"confirm": {"upload"}})
-	w.find("nothing was done")
-	w.send(url.Values{"confirm": {"uploads"}})
+	w.find("The present files become a backup first")
+	w.send(url.Values{})
 	w.awaitJob()
 	if got := u.shell(`cat dir/file`); got != "saved" {
 		u.Errorf("the restored file has %q", got)
