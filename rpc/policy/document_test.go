@@ -13,6 +13,7 @@ import (
 	_ "waypoint/api/deploymentpb"
 	_ "waypoint/api/entrypointpb"
 	_ "waypoint/api/execpb"
+	_ "waypoint/api/historypb"
 	_ "waypoint/api/hostnamepb"
 	_ "waypoint/api/imagepb"
 	_ "waypoint/api/jobpb"

@@ -209,7 +209,7 @@ var confinements = []struct {
 	{"WorkspaceService/FinishFork", otherJobs, ``},
 	{"WorkspaceService/Forget", otherJobs, ``},
 	{"HistoryService/List", refuses, `project:"shop" workspace:"default"`},
-	{"HistoryService/PlanRestore", refuses, `project:"shop" workspace:"default"`},
+	{"HistoryService/PlanRestore", refuses, `project:"shop" workspace:"default" delete:true`},
 	{"RestoreService/ListBackups", refuses, `project:"shop" workspace:"default"`},
 	{"RestoreService/GetWork", otherJobs, ``},
 	{"RestoreService/Advance", otherJobs, ``},
