@@ -372,6 +372,7 @@ type Listing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// checkpoints are the backups in the bucket, oldest first.
 	Checkpoints   []*checkpointpb.Checkpoint `protobuf:"bytes,1,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	NextPageToken string                     `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty, because the command prints all pages; release 0.4 has printed this field
 	Backups       []*Backup                  `protobuf:"bytes,3,rep,name=backups,proto3" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -412,6 +413,13 @@ func (x *Listing) GetCheckpoints() []*checkpointpb.Checkpoint {
 		return x.Checkpoints
 	}
 	return nil
+}
+
+func (x *Listing) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 func (x *Listing) GetBackups() []*Backup {
@@ -792,9 +800,10 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"j\n" +
 	"\fListResponse\x122\n" +
 	"\abackups\x18\x01 \x03(\v2\x18.waypoint.history.BackupR\abackups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x80\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa8\x01\n" +
 	"\aListing\x12A\n" +
-	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x122\n" +
+	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
 	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\x9b\x03\n" +
 	"\vPlanRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
