@@ -150,13 +150,14 @@ func (r *round) checkWrites() {
 		if !mayBeDropped && slices.ContainsFunc(r.forks, isLacking) {
 			unforked = append(unforked, w)
 		}
+		// A picture is named after the ID of its row. Without that row, the next visitor may overwrite it.
+		mayBeOverwritten := w.author == visitor && w.store == inVolume && !found[w.name]
 		switch isPresent := found.has(w); {
-		case !isPresent && !mayBeDropped:
+		case !isPresent && !mayBeDropped && !mayBeOverwritten:
 			lost = append(lost, w)
 		case isPresent && mustBeGone(w, rewinds):
 			undropped = append(undropped, w)
-		case isPresent && w.author == visitor && !found[w.name]:
-			// A picture is named after the ID of its row. Without that row, the next visitor may overwrite it.
+		case mayBeOverwritten:
 		case isPresent && mayBeDropped:
 			w.since = time.Now() // One command may have dropped it, and the other one have brought it back.
 			kept = append(kept, w)
