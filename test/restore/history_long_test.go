@@ -168,6 +168,15 @@ func (s shop) wantVolumeAlone(restoreAll []string, color string) {
 	}
 }
 
+// awaitInstance waits for the app, which the restore of a plain volume starts without waiting for it.
+func (s shop) awaitInstance() {
+	s.Helper()
+	must.NoError(s, harness.Until(s.Context(), patience, func() error {
+		_, err := s.cluster.Run(s.Context(), "exec", "-project=shop", "-app=web", "--", "true")
+		return err
+	}))
+}
+
 func TestPlainVolumesGoBackInSteps(t *testing.T) {
 	s := startMachine(t)
 	s.output("machine", "settings", "-volume-copies=1")
@@ -186,10 +195,12 @@ func TestPlainVolumesGoBackInSteps(t *testing.T) {
 	s.wantData("old", "amber", "blue")
 
 	undo = s.restore(backup, "uploads")
+	s.awaitInstance()
 	if got := s.shell("cat /uploads/newest"); got != "amber" {
 		t.Errorf("the restored volume has %q", got)
 	}
 	s.restore(undo...)
+	s.awaitInstance()
 	s.wantData("old", "amber", "blue")
 
 	s.run("workspace", "destroy", "-no-backup", "-confirm=default", "default")
