@@ -11,6 +11,7 @@ package backuppb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -209,6 +210,7 @@ type Status struct {
 	TestedAt      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=tested_at,json=testedAt,proto3" json:"tested_at,omitempty"`                // of the last restore test that passed
 	BackupFailure *Failure               `protobuf:"bytes,4,opt,name=backup_failure,json=backupFailure,proto3" json:"backup_failure,omitempty"` // the last one, also if a backup has succeeded since
 	TestFailure   *Failure               `protobuf:"bytes,5,opt,name=test_failure,json=testFailure,proto3" json:"test_failure,omitempty"`       // likewise
+	TestEvery     *durationpb.Duration   `protobuf:"bytes,6,opt,name=test_every,json=testEvery,proto3" json:"test_every,omitempty"`             // the time between restore tests; unset: a week; since node version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,6 +280,13 @@ func (x *Status) GetTestFailure() *Failure {
 	return nil
 }
 
+func (x *Status) GetTestEvery() *durationpb.Duration {
+	if x != nil {
+		return x.TestEvery
+	}
+	return nil
+}
+
 // Failure is a backup or a restore test that has failed.
 type Failure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -335,7 +344,7 @@ var File_api_backuppb_backup_proto protoreflect.FileDescriptor
 
 const file_api_backuppb_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/backuppb/backup.proto\x12\x0fwaypoint.backup\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x02\n" +
+	"\x19api/backuppb/backup.proto\x12\x0fwaypoint.backup\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x02\n" +
 	"\x05Store\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x12!\n" +
@@ -345,14 +354,16 @@ const file_api_backuppb_backup_proto_rawDesc = "" +
 	"\raccess_key_id\x18\x06 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\a \x01(\tR\x0fsecretAccessKey\x12!\n" +
 	"\bpassword\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\bpassword\x12\x18\n" +
-	"\agateway\x18\t \x01(\bR\agateway\"\xaf\x02\n" +
+	"\agateway\x18\t \x01(\bR\agateway\"\xe9\x02\n" +
 	"\x06Status\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12<\n" +
 	"\fbacked_up_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"backedUpAt\x127\n" +
 	"\ttested_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\btestedAt\x12?\n" +
 	"\x0ebackup_failure\x18\x04 \x01(\v2\x18.waypoint.backup.FailureR\rbackupFailure\x12;\n" +
-	"\ftest_failure\x18\x05 \x01(\v2\x18.waypoint.backup.FailureR\vtestFailure\"R\n" +
+	"\ftest_failure\x18\x05 \x01(\v2\x18.waypoint.backup.FailureR\vtestFailure\x128\n" +
+	"\n" +
+	"test_every\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\ttestEvery\"R\n" +
 	"\aFailure\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1b\n" +
 	"\x05error\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05error*\xad\x01\n" +
@@ -386,6 +397,7 @@ var file_api_backuppb_backup_proto_goTypes = []any{
 	(*Status)(nil),                // 2: waypoint.backup.Status
 	(*Failure)(nil),               // 3: waypoint.backup.Failure
 	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
 }
 var file_api_backuppb_backup_proto_depIdxs = []int32{
 	4, // 0: waypoint.backup.Status.since:type_name -> google.protobuf.Timestamp
@@ -393,12 +405,13 @@ var file_api_backuppb_backup_proto_depIdxs = []int32{
 	4, // 2: waypoint.backup.Status.tested_at:type_name -> google.protobuf.Timestamp
 	3, // 3: waypoint.backup.Status.backup_failure:type_name -> waypoint.backup.Failure
 	3, // 4: waypoint.backup.Status.test_failure:type_name -> waypoint.backup.Failure
-	4, // 5: waypoint.backup.Failure.at:type_name -> google.protobuf.Timestamp
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	5, // 5: waypoint.backup.Status.test_every:type_name -> google.protobuf.Duration
+	4, // 6: waypoint.backup.Failure.at:type_name -> google.protobuf.Timestamp
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_api_backuppb_backup_proto_init() }

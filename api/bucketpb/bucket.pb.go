@@ -36,7 +36,8 @@ type Settings struct {
 	SealedSecrets []byte `protobuf:"bytes,2,opt,name=sealed_secrets,json=sealedSecrets,proto3" json:"sealed_secrets,omitempty"`
 	// folder is a ULID. The cluster writes and deletes only in this folder of the store's path.
 	Folder string `protobuf:"bytes,3,opt,name=folder,proto3" json:"folder,omitempty"`
-	// earlier_folders are those of the clusters from which this one was restored, newest first. They are only read.
+	// earlier_folders are those of earlier keys, and of the clusters from which this one was restored, newest first. They
+	// are only read.
 	EarlierFolders []string               `protobuf:"bytes,4,rep,name=earlier_folders,json=earlierFolders,proto3" json:"earlier_folders,omitempty"`
 	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// restore is set if the cluster was restored from the bucket.
@@ -48,8 +49,26 @@ type Settings struct {
 	// manifest_checkpoints has the IDs of the checkpoints that the newest manifest restores.
 	ManifestCheckpoints []string  `protobuf:"bytes,640,rep,name=manifest_checkpoints,json=manifestCheckpoints,proto3" json:"manifest_checkpoints,omitempty"`
 	Schedule            *Schedule `protobuf:"bytes,900,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// earlier_recipients are the public keys of the identities that an admin has replaced.
+	EarlierRecipients []string `protobuf:"bytes,901,rep,name=earlier_recipients,json=earlierRecipients,proto3" json:"earlier_recipients,omitempty"`
+	// signed is true once the cluster writes only signed manifests.
+	Signed bool `protobuf:"varint,902,opt,name=signed,proto3" json:"signed,omitempty"`
+	// read_at has the earlier folders that are read as they were at a time, from the old versions of their objects.
+	ReadAt map[string]*timestamppb.Timestamp `protobuf:"bytes,903,rep,name=read_at,json=readAt,proto3" json:"read_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// abandoned says, by the path of the first repository of a volume or a database, how many of its repositories have
+	// lost objects. Nothing writes to those any more, so undeleting the objects makes them whole. It is not in answers.
+	Abandoned map[string]uint32 `protobuf:"bytes,904,rep,name=abandoned,proto3" json:"abandoned,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Audit     *Audit            `protobuf:"bytes,905,opt,name=audit,proto3" json:"audit,omitempty"`
+	// downloads has the last 30 days on which the servers have read from the bucket, oldest first.
+	Downloads []*Download `protobuf:"bytes,906,rep,name=downloads,proto3" json:"downloads,omitempty"`
+	// successor is set while the bucket has the mark of a cluster that was restored from this one.
+	Successor *Successor `protobuf:"bytes,907,opt,name=successor,proto3" json:"successor,omitempty"`
+	// cleared_folder is the newest folder whose mark an admin has cleared.
+	ClearedFolder string `protobuf:"bytes,908,opt,name=cleared_folder,json=clearedFolder,proto3" json:"cleared_folder,omitempty"`
+	// gateway_keys is not in answers.
+	GatewayKeys   *GatewayKeys `protobuf:"bytes,909,opt,name=gateway_keys,json=gatewayKeys,proto3" json:"gateway_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -152,20 +171,319 @@ func (x *Settings) GetSchedule() *Schedule {
 	return nil
 }
 
+func (x *Settings) GetEarlierRecipients() []string {
+	if x != nil {
+		return x.EarlierRecipients
+	}
+	return nil
+}
+
+func (x *Settings) GetSigned() bool {
+	if x != nil {
+		return x.Signed
+	}
+	return false
+}
+
+func (x *Settings) GetReadAt() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.ReadAt
+	}
+	return nil
+}
+
+func (x *Settings) GetAbandoned() map[string]uint32 {
+	if x != nil {
+		return x.Abandoned
+	}
+	return nil
+}
+
+func (x *Settings) GetAudit() *Audit {
+	if x != nil {
+		return x.Audit
+	}
+	return nil
+}
+
+func (x *Settings) GetDownloads() []*Download {
+	if x != nil {
+		return x.Downloads
+	}
+	return nil
+}
+
+func (x *Settings) GetSuccessor() *Successor {
+	if x != nil {
+		return x.Successor
+	}
+	return nil
+}
+
+func (x *Settings) GetClearedFolder() string {
+	if x != nil {
+		return x.ClearedFolder
+	}
+	return ""
+}
+
+func (x *Settings) GetGatewayKeys() *GatewayKeys {
+	if x != nil {
+		return x.GatewayKeys
+	}
+	return nil
+}
+
+// Audit is the last comparison of all saved checkpoints with the objects in the bucket.
+type Audit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// checked_at is unset until the bucket at its present endpoint has been compared.
+	CheckedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
+	// stored_bytes is the size of the objects in the cluster's folders, without their old versions.
+	StoredBytes uint64 `protobuf:"varint,2,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// failure is set if the last attempt has failed.
+	Failure       *backuppb.Failure `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Audit) Reset() {
+	*x = Audit{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Audit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Audit) ProtoMessage() {}
+
+func (x *Audit) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Audit.ProtoReflect.Descriptor instead.
+func (*Audit) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Audit) GetCheckedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CheckedAt
+	}
+	return nil
+}
+
+func (x *Audit) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *Audit) GetFailure() *backuppb.Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+// Download is what the servers have read from the bucket on one day.
+type Download struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Day           *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Download) Reset() {
+	*x = Download{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Download) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Download) ProtoMessage() {}
+
+func (x *Download) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Download.ProtoReflect.Descriptor instead.
+func (*Download) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Download) GetDay() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Day
+	}
+	return nil
+}
+
+func (x *Download) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// Successor describes a cluster that was restored from the bucket.
+type Successor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Folder        string                 `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"`
+	RestoredAt    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Successor) Reset() {
+	*x = Successor{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Successor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Successor) ProtoMessage() {}
+
+func (x *Successor) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Successor.ProtoReflect.Descriptor instead.
+func (*Successor) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Successor) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
+func (x *Successor) GetRestoredAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestoredAt
+	}
+	return nil
+}
+
+// GatewayKeys says which keys the gateways accept. Each key names the time of its issue.
+type GatewayKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// issued_at is the time of the keys that the servers hand out now.
+	IssuedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
+	// Keys from before valid_from are refused.
+	ValidFrom *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=valid_from,json=validFrom,proto3" json:"valid_from,omitempty"`
+	// revoked_at has later times that take the place of both, for the repositories of single projects.
+	RevokedAt     map[string]*timestamppb.Timestamp `protobuf:"bytes,3,rep,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GatewayKeys) Reset() {
+	*x = GatewayKeys{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GatewayKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GatewayKeys) ProtoMessage() {}
+
+func (x *GatewayKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GatewayKeys.ProtoReflect.Descriptor instead.
+func (*GatewayKeys) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GatewayKeys) GetIssuedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.IssuedAt
+	}
+	return nil
+}
+
+func (x *GatewayKeys) GetValidFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ValidFrom
+	}
+	return nil
+}
+
+func (x *GatewayKeys) GetRevokedAt() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.RevokedAt
+	}
+	return nil
+}
+
 // Schedule is what an admin has set for all backups. Unset fields have their defaults. Since node version 7.
 type Schedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// every is the time between the backups of a workspace with data.
 	Every *durationpb.Duration `protobuf:"bytes,1,opt,name=every,proto3" json:"every,omitempty"`
 	// min_keep is how long backups are kept at least, whatever project files say.
-	MinKeep       *durationpb.Duration `protobuf:"bytes,2,opt,name=min_keep,json=minKeep,proto3" json:"min_keep,omitempty"`
+	MinKeep *durationpb.Duration `protobuf:"bytes,2,opt,name=min_keep,json=minKeep,proto3" json:"min_keep,omitempty"`
+	// test_every is the time between restore tests. Without it, or with zero, that depends on the size of the data.
+	TestEvery     *durationpb.Duration `protobuf:"bytes,3,opt,name=test_every,json=testEvery,proto3" json:"test_every,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +495,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[1]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +508,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{1}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Schedule) GetEvery() *durationpb.Duration {
@@ -207,20 +525,30 @@ func (x *Schedule) GetMinKeep() *durationpb.Duration {
 	return nil
 }
 
+func (x *Schedule) GetTestEvery() *durationpb.Duration {
+	if x != nil {
+		return x.TestEvery
+	}
+	return nil
+}
+
 // Secrets are what only the servers and the recovery file have.
 type Secrets struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	AccessKeyId     string                 `protobuf:"bytes,1,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	SecretAccessKey string                 `protobuf:"bytes,2,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
-	// identity is the age identity that opens manifests, archives, keyrings and images. It never rotates.
-	Identity      string `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
+	// identity is the age identity that opens manifests, archives, keyrings and images. The passwords of the
+	// repositories and the signatures of manifests are derived from it.
+	Identity string `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
+	// earlier has the identities that an admin has replaced, oldest first. Since node version 7.
+	Earlier       []*EarlierIdentity `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +560,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[2]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +573,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{2}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Secrets) GetAccessKeyId() string {
@@ -269,6 +597,67 @@ func (x *Secrets) GetIdentity() string {
 	return ""
 }
 
+func (x *Secrets) GetEarlier() []*EarlierIdentity {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// EarlierIdentity opens the folders from before its replacement.
+type EarlierIdentity struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Identity string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	// next_folder is the first folder of the next identity.
+	NextFolder    string `protobuf:"bytes,2,opt,name=next_folder,json=nextFolder,proto3" json:"next_folder,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierIdentity) Reset() {
+	*x = EarlierIdentity{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierIdentity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierIdentity) ProtoMessage() {}
+
+func (x *EarlierIdentity) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierIdentity.ProtoReflect.Descriptor instead.
+func (*EarlierIdentity) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *EarlierIdentity) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *EarlierIdentity) GetNextFolder() string {
+	if x != nil {
+		return x.NextFolder
+	}
+	return ""
+}
+
 // Restore records that a cluster was made from a manifest.
 type Restore struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -281,14 +670,20 @@ type Restore struct {
 	ManifestId string                 `protobuf:"bytes,640,opt,name=manifest_id,json=manifestId,proto3" json:"manifest_id,omitempty"`
 	StateAt    *timestamppb.Timestamp `protobuf:"bytes,641,opt,name=state_at,json=stateAt,proto3" json:"state_at,omitempty"`
 	// sites are sorted by project and workspace. Only admins get them in answers.
-	Sites         []*Site `protobuf:"bytes,642,rep,name=sites,proto3" json:"sites,omitempty"`
+	Sites []*Site `protobuf:"bytes,642,rep,name=sites,proto3" json:"sites,omitempty"`
+	// unsigned is true if the manifest had no signature of the present identity.
+	Unsigned bool `protobuf:"varint,900,opt,name=unsigned,proto3" json:"unsigned,omitempty"`
+	// original_runs is true while the cluster from which this one was restored still writes to the bucket.
+	OriginalRuns bool `protobuf:"varint,901,opt,name=original_runs,json=originalRuns,proto3" json:"original_runs,omitempty"`
+	// mark_cleared is true if an admin lets both clusters run.
+	MarkCleared   bool `protobuf:"varint,902,opt,name=mark_cleared,json=markCleared,proto3" json:"mark_cleared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +695,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +708,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{3}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Restore) GetStartedAt() *timestamppb.Timestamp {
@@ -358,6 +753,27 @@ func (x *Restore) GetSites() []*Site {
 	return nil
 }
 
+func (x *Restore) GetUnsigned() bool {
+	if x != nil {
+		return x.Unsigned
+	}
+	return false
+}
+
+func (x *Restore) GetOriginalRuns() bool {
+	if x != nil {
+		return x.OriginalRuns
+	}
+	return false
+}
+
+func (x *Restore) GetMarkCleared() bool {
+	if x != nil {
+		return x.MarkCleared
+	}
+	return false
+}
+
 // Site is a workspace that had apps or data when its cluster was lost.
 type Site struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -378,7 +794,7 @@ type Site struct {
 
 func (x *Site) Reset() {
 	*x = Site{}
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -390,7 +806,7 @@ func (x *Site) String() string {
 func (*Site) ProtoMessage() {}
 
 func (x *Site) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_bucket_proto_msgTypes[4]
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -403,7 +819,7 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{4}
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Site) GetProject() string {
@@ -466,7 +882,7 @@ var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x03\n" +
+	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\b\n" +
 	"\bSettings\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12%\n" +
 	"\x0esealed_secrets\x18\x02 \x01(\fR\rsealedSecrets\x12\x16\n" +
@@ -478,14 +894,57 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\tmanifests\x18\a \x01(\v2\x17.waypoint.backup.StatusR\tmanifests\x12\x1d\n" +
 	"\trecipient\x18\xce\x04 \x01(\tR\trecipient\x12:\n" +
 	"\x14manifest_checkpoints\x18\x80\x05 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\x13manifestCheckpoints\x126\n" +
-	"\bschedule\x18\x84\a \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\"q\n" +
+	"\bschedule\x18\x84\a \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\x125\n" +
+	"\x12earlier_recipients\x18\x85\a \x03(\tB\x05\x80\xe1\x18\x80\bR\x11earlierRecipients\x12\x17\n" +
+	"\x06signed\x18\x86\a \x01(\bR\x06signed\x12F\n" +
+	"\aread_at\x18\x87\a \x03(\v2%.waypoint.bucket.Settings.ReadAtEntryB\x05\x80\xe1\x18\x80\bR\x06readAt\x12T\n" +
+	"\tabandoned\x18\x88\a \x03(\v2(.waypoint.bucket.Settings.AbandonedEntryB\v\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x80\x04R\tabandoned\x12-\n" +
+	"\x05audit\x18\x89\a \x01(\v2\x16.waypoint.bucket.AuditR\x05audit\x128\n" +
+	"\tdownloads\x18\x8a\a \x03(\v2\x19.waypoint.bucket.DownloadR\tdownloads\x129\n" +
+	"\tsuccessor\x18\x8b\a \x01(\v2\x1a.waypoint.bucket.SuccessorR\tsuccessor\x12&\n" +
+	"\x0ecleared_folder\x18\x8c\a \x01(\tR\rclearedFolder\x12@\n" +
+	"\fgateway_keys\x18\x8d\a \x01(\v2\x1c.waypoint.bucket.GatewayKeysR\vgatewayKeys\x1aU\n" +
+	"\vReadAtEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\x1a<\n" +
+	"\x0eAbandonedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x99\x01\n" +
+	"\x05Audit\x129\n" +
+	"\n" +
+	"checked_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x12!\n" +
+	"\fstored_bytes\x18\x02 \x01(\x04R\vstoredBytes\x122\n" +
+	"\afailure\x18\x03 \x01(\v2\x18.waypoint.backup.FailureR\afailure\"N\n" +
+	"\bDownload\x12,\n" +
+	"\x03day\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03day\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"`\n" +
+	"\tSuccessor\x12\x16\n" +
+	"\x06folder\x18\x01 \x01(\tR\x06folder\x12;\n" +
+	"\vrestored_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"restoredAt\"\xaf\x02\n" +
+	"\vGatewayKeys\x127\n" +
+	"\tissued_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bissuedAt\x129\n" +
+	"\n" +
+	"valid_from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tvalidFrom\x12R\n" +
+	"\n" +
+	"revoked_at\x18\x03 \x03(\v2+.waypoint.bucket.GatewayKeys.RevokedAtEntryB\x06\x80\xe1\x18\x80\x80\x04R\trevokedAt\x1aX\n" +
+	"\x0eRevokedAtEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\xab\x01\n" +
 	"\bSchedule\x12/\n" +
 	"\x05every\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05every\x124\n" +
-	"\bmin_keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aminKeep\"u\n" +
+	"\bmin_keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aminKeep\x128\n" +
+	"\n" +
+	"test_every\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\ttestEvery\"\xb8\x01\n" +
 	"\aSecrets\x12\"\n" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\x02 \x01(\tR\x0fsecretAccessKey\x12\x1a\n" +
-	"\bidentity\x18\x03 \x01(\tR\bidentity\"\xa1\x02\n" +
+	"\bidentity\x18\x03 \x01(\tR\bidentity\x12A\n" +
+	"\aearlier\x18\x04 \x03(\v2 .waypoint.bucket.EarlierIdentityB\x05\x80\xe1\x18\x80\bR\aearlier\"N\n" +
+	"\x0fEarlierIdentity\x12\x1a\n" +
+	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x1f\n" +
+	"\vnext_folder\x18\x02 \x01(\tR\n" +
+	"nextFolder\"\x88\x03\n" +
 	"\aRestore\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
@@ -494,7 +953,10 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\vmanifest_id\x18\x80\x05 \x01(\tR\n" +
 	"manifestId\x126\n" +
 	"\bstate_at\x18\x81\x05 \x01(\v2\x1a.google.protobuf.TimestampR\astateAt\x124\n" +
-	"\x05sites\x18\x82\x05 \x03(\v2\x15.waypoint.bucket.SiteB\x06\x80\xe1\x18\x80\x80\x04R\x05sites\"\xa8\x02\n" +
+	"\x05sites\x18\x82\x05 \x03(\v2\x15.waypoint.bucket.SiteB\x06\x80\xe1\x18\x80\x80\x04R\x05sites\x12\x1b\n" +
+	"\bunsigned\x18\x84\a \x01(\bR\bunsigned\x12$\n" +
+	"\roriginal_runs\x18\x85\a \x01(\bR\foriginalRuns\x12\"\n" +
+	"\fmark_cleared\x18\x86\a \x01(\bR\vmarkCleared\"\xa8\x02\n" +
 	"\x04Site\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12#\n" +
@@ -519,36 +981,62 @@ func file_api_bucketpb_bucket_proto_rawDescGZIP() []byte {
 	return file_api_bucketpb_bucket_proto_rawDescData
 }
 
-var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_api_bucketpb_bucket_proto_goTypes = []any{
 	(*Settings)(nil),              // 0: waypoint.bucket.Settings
-	(*Schedule)(nil),              // 1: waypoint.bucket.Schedule
-	(*Secrets)(nil),               // 2: waypoint.bucket.Secrets
-	(*Restore)(nil),               // 3: waypoint.bucket.Restore
-	(*Site)(nil),                  // 4: waypoint.bucket.Site
-	(*backuppb.Store)(nil),        // 5: waypoint.backup.Store
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
-	(*backuppb.Status)(nil),       // 7: waypoint.backup.Status
-	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
+	(*Audit)(nil),                 // 1: waypoint.bucket.Audit
+	(*Download)(nil),              // 2: waypoint.bucket.Download
+	(*Successor)(nil),             // 3: waypoint.bucket.Successor
+	(*GatewayKeys)(nil),           // 4: waypoint.bucket.GatewayKeys
+	(*Schedule)(nil),              // 5: waypoint.bucket.Schedule
+	(*Secrets)(nil),               // 6: waypoint.bucket.Secrets
+	(*EarlierIdentity)(nil),       // 7: waypoint.bucket.EarlierIdentity
+	(*Restore)(nil),               // 8: waypoint.bucket.Restore
+	(*Site)(nil),                  // 9: waypoint.bucket.Site
+	nil,                           // 10: waypoint.bucket.Settings.ReadAtEntry
+	nil,                           // 11: waypoint.bucket.Settings.AbandonedEntry
+	nil,                           // 12: waypoint.bucket.GatewayKeys.RevokedAtEntry
+	(*backuppb.Store)(nil),        // 13: waypoint.backup.Store
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*backuppb.Status)(nil),       // 15: waypoint.backup.Status
+	(*backuppb.Failure)(nil),      // 16: waypoint.backup.Failure
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
 }
 var file_api_bucketpb_bucket_proto_depIdxs = []int32{
-	5,  // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
-	6,  // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
-	3,  // 2: waypoint.bucket.Settings.restore:type_name -> waypoint.bucket.Restore
-	7,  // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
-	1,  // 4: waypoint.bucket.Settings.schedule:type_name -> waypoint.bucket.Schedule
-	8,  // 5: waypoint.bucket.Schedule.every:type_name -> google.protobuf.Duration
-	8,  // 6: waypoint.bucket.Schedule.min_keep:type_name -> google.protobuf.Duration
-	6,  // 7: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
-	6,  // 8: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
-	6,  // 9: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
-	4,  // 10: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
-	6,  // 11: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	13, // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
+	14, // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
+	8,  // 2: waypoint.bucket.Settings.restore:type_name -> waypoint.bucket.Restore
+	15, // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
+	5,  // 4: waypoint.bucket.Settings.schedule:type_name -> waypoint.bucket.Schedule
+	10, // 5: waypoint.bucket.Settings.read_at:type_name -> waypoint.bucket.Settings.ReadAtEntry
+	11, // 6: waypoint.bucket.Settings.abandoned:type_name -> waypoint.bucket.Settings.AbandonedEntry
+	1,  // 7: waypoint.bucket.Settings.audit:type_name -> waypoint.bucket.Audit
+	2,  // 8: waypoint.bucket.Settings.downloads:type_name -> waypoint.bucket.Download
+	3,  // 9: waypoint.bucket.Settings.successor:type_name -> waypoint.bucket.Successor
+	4,  // 10: waypoint.bucket.Settings.gateway_keys:type_name -> waypoint.bucket.GatewayKeys
+	14, // 11: waypoint.bucket.Audit.checked_at:type_name -> google.protobuf.Timestamp
+	16, // 12: waypoint.bucket.Audit.failure:type_name -> waypoint.backup.Failure
+	14, // 13: waypoint.bucket.Download.day:type_name -> google.protobuf.Timestamp
+	14, // 14: waypoint.bucket.Successor.restored_at:type_name -> google.protobuf.Timestamp
+	14, // 15: waypoint.bucket.GatewayKeys.issued_at:type_name -> google.protobuf.Timestamp
+	14, // 16: waypoint.bucket.GatewayKeys.valid_from:type_name -> google.protobuf.Timestamp
+	12, // 17: waypoint.bucket.GatewayKeys.revoked_at:type_name -> waypoint.bucket.GatewayKeys.RevokedAtEntry
+	17, // 18: waypoint.bucket.Schedule.every:type_name -> google.protobuf.Duration
+	17, // 19: waypoint.bucket.Schedule.min_keep:type_name -> google.protobuf.Duration
+	17, // 20: waypoint.bucket.Schedule.test_every:type_name -> google.protobuf.Duration
+	7,  // 21: waypoint.bucket.Secrets.earlier:type_name -> waypoint.bucket.EarlierIdentity
+	14, // 22: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
+	14, // 23: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 24: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
+	9,  // 25: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
+	14, // 26: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
+	14, // 27: waypoint.bucket.Settings.ReadAtEntry.value:type_name -> google.protobuf.Timestamp
+	14, // 28: waypoint.bucket.GatewayKeys.RevokedAtEntry.value:type_name -> google.protobuf.Timestamp
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_bucketpb_bucket_proto_init() }
@@ -562,7 +1050,7 @@ func file_api_bucketpb_bucket_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_bucketpb_bucket_proto_rawDesc), len(file_api_bucketpb_bucket_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -74,14 +74,67 @@ func (Versioning) EnumDescriptor() ([]byte, []int) {
 	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{0}
 }
 
+// VersionDeletion says whether the store's key can delete the old versions of objects.
+type VersionDeletion int32
+
+const (
+	// The bucket keeps no versions, or the attempt has not shown it.
+	VersionDeletion_VERSION_DELETION_UNSPECIFIED VersionDeletion = 0
+	VersionDeletion_VERSION_DELETION_ALLOWED     VersionDeletion = 1
+	VersionDeletion_VERSION_DELETION_REFUSED     VersionDeletion = 2
+)
+
+// Enum value maps for VersionDeletion.
+var (
+	VersionDeletion_name = map[int32]string{
+		0: "VERSION_DELETION_UNSPECIFIED",
+		1: "VERSION_DELETION_ALLOWED",
+		2: "VERSION_DELETION_REFUSED",
+	}
+	VersionDeletion_value = map[string]int32{
+		"VERSION_DELETION_UNSPECIFIED": 0,
+		"VERSION_DELETION_ALLOWED":     1,
+		"VERSION_DELETION_REFUSED":     2,
+	}
+)
+
+func (x VersionDeletion) Enum() *VersionDeletion {
+	p := new(VersionDeletion)
+	*p = x
+	return p
+}
+
+func (x VersionDeletion) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (VersionDeletion) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_bucketpb_service_proto_enumTypes[1].Descriptor()
+}
+
+func (VersionDeletion) Type() protoreflect.EnumType {
+	return &file_api_bucketpb_service_proto_enumTypes[1]
+}
+
+func (x VersionDeletion) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use VersionDeletion.Descriptor instead.
+func (VersionDeletion) EnumDescriptor() ([]byte, []int) {
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{1}
+}
+
 type SetupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// store has no key.
+	// store has no key. With new_key it may be unset, which keeps the store and its key.
 	Store *backuppb.Store `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
-	// secrets has the store's key, and a new identity. A cluster that has an identity keeps it.
+	// secrets has the store's key, and a new identity. A cluster that has an identity keeps it, except with new_key.
 	Secrets *Secrets `protobuf:"bytes,2,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// start_over allows a place that lacks the cluster's backups so far. The cluster then forgets these backups.
-	StartOver     bool `protobuf:"varint,3,opt,name=start_over,json=startOver,proto3" json:"start_over,omitempty"`
+	StartOver bool `protobuf:"varint,3,opt,name=start_over,json=startOver,proto3" json:"start_over,omitempty"`
+	// new_key replaces the cluster's identity, and begins a new folder. Since node version 7.
+	NewKey        bool `protobuf:"varint,4,opt,name=new_key,json=newKey,proto3" json:"new_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,12 +190,20 @@ func (x *SetupRequest) GetStartOver() bool {
 	return false
 }
 
+func (x *SetupRequest) GetNewKey() bool {
+	if x != nil {
+		return x.NewKey
+	}
+	return false
+}
+
 type SetupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Settings      *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
-	Versioning    Versioning             `protobuf:"varint,2,opt,name=versioning,proto3,enum=waypoint.bucket.Versioning" json:"versioning,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Settings        *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	Versioning      Versioning             `protobuf:"varint,2,opt,name=versioning,proto3,enum=waypoint.bucket.Versioning" json:"versioning,omitempty"`
+	VersionDeletion VersionDeletion        `protobuf:"varint,3,opt,name=version_deletion,json=versionDeletion,proto3,enum=waypoint.bucket.VersionDeletion" json:"version_deletion,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SetupResponse) Reset() {
@@ -189,6 +250,49 @@ func (x *SetupResponse) GetVersioning() Versioning {
 	return Versioning_VERSIONING_UNSPECIFIED
 }
 
+func (x *SetupResponse) GetVersionDeletion() VersionDeletion {
+	if x != nil {
+		return x.VersionDeletion
+	}
+	return VersionDeletion_VERSION_DELETION_UNSPECIFIED
+}
+
+type ClearMarkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearMarkRequest) Reset() {
+	*x = ClearMarkRequest{}
+	mi := &file_api_bucketpb_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearMarkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearMarkRequest) ProtoMessage() {}
+
+func (x *ClearMarkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearMarkRequest.ProtoReflect.Descriptor instead.
+func (*ClearMarkRequest) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{2}
+}
+
 type GetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -197,7 +301,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_bucketpb_service_proto_msgTypes[2]
+	mi := &file_api_bucketpb_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -209,7 +313,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_service_proto_msgTypes[2]
+	mi := &file_api_bucketpb_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -222,7 +326,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{2}
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{3}
 }
 
 type GetResponse struct {
@@ -235,7 +339,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_bucketpb_service_proto_msgTypes[3]
+	mi := &file_api_bucketpb_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -247,7 +351,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_service_proto_msgTypes[3]
+	mi := &file_api_bucketpb_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -260,7 +364,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{3}
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetResponse) GetSettings() *Settings {
@@ -278,7 +382,7 @@ type GetRecoveryRequest struct {
 
 func (x *GetRecoveryRequest) Reset() {
 	*x = GetRecoveryRequest{}
-	mi := &file_api_bucketpb_service_proto_msgTypes[4]
+	mi := &file_api_bucketpb_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +394,7 @@ func (x *GetRecoveryRequest) String() string {
 func (*GetRecoveryRequest) ProtoMessage() {}
 
 func (x *GetRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_service_proto_msgTypes[4]
+	mi := &file_api_bucketpb_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +407,7 @@ func (x *GetRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*GetRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{4}
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{5}
 }
 
 type GetRecoveryResponse struct {
@@ -316,7 +420,7 @@ type GetRecoveryResponse struct {
 
 func (x *GetRecoveryResponse) Reset() {
 	*x = GetRecoveryResponse{}
-	mi := &file_api_bucketpb_service_proto_msgTypes[5]
+	mi := &file_api_bucketpb_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +432,7 @@ func (x *GetRecoveryResponse) String() string {
 func (*GetRecoveryResponse) ProtoMessage() {}
 
 func (x *GetRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_bucketpb_service_proto_msgTypes[5]
+	mi := &file_api_bucketpb_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +445,7 @@ func (x *GetRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*GetRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{5}
+	return file_api_bucketpb_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetRecoveryResponse) GetSettings() *Settings {
@@ -362,17 +466,20 @@ var File_api_bucketpb_service_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/bucketpb/service.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x19api/policypb/policy.proto\"\x8f\x01\n" +
+	"\x1aapi/bucketpb/service.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x19api/policypb/policy.proto\"\xa8\x01\n" +
 	"\fSetupRequest\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x122\n" +
 	"\asecrets\x18\x02 \x01(\v2\x18.waypoint.bucket.SecretsR\asecrets\x12\x1d\n" +
 	"\n" +
-	"start_over\x18\x03 \x01(\bR\tstartOver\"\x83\x01\n" +
+	"start_over\x18\x03 \x01(\bR\tstartOver\x12\x17\n" +
+	"\anew_key\x18\x04 \x01(\bR\x06newKey\"\xd0\x01\n" +
 	"\rSetupResponse\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\x12;\n" +
 	"\n" +
 	"versioning\x18\x02 \x01(\x0e2\x1b.waypoint.bucket.VersioningR\n" +
-	"versioning\"\f\n" +
+	"versioning\x12K\n" +
+	"\x10version_deletion\x18\x03 \x01(\x0e2 .waypoint.bucket.VersionDeletionR\x0fversionDeletion\"\x12\n" +
+	"\x10ClearMarkRequest\"\f\n" +
 	"\n" +
 	"GetRequest\"D\n" +
 	"\vGetResponse\x125\n" +
@@ -385,11 +492,17 @@ const file_api_bucketpb_service_proto_rawDesc = "" +
 	"Versioning\x12\x1a\n" +
 	"\x16VERSIONING_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eVERSIONING_OFF\x10\x01\x12\x11\n" +
-	"\rVERSIONING_ON\x10\x022\xf6\x02\n" +
+	"\rVERSIONING_ON\x10\x02*o\n" +
+	"\x0fVersionDeletion\x12 \n" +
+	"\x1cVERSION_DELETION_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18VERSION_DELETION_ALLOWED\x10\x01\x12\x1c\n" +
+	"\x18VERSION_DELETION_REFUSED\x10\x022\xd1\x03\n" +
 	"\rBucketService\x12S\n" +
 	"\x05Setup\x12\x1d.waypoint.bucket.SetupRequest\x1a\x1e.waypoint.bucket.SetupResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12S\n" +
 	"\vSetSchedule\x12\x19.waypoint.bucket.Schedule\x1a\x1c.waypoint.bucket.GetResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12Y\n" +
+	"\tClearMark\x12!.waypoint.bucket.ClearMarkRequest\x1a\x1c.waypoint.bucket.GetResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12P\n" +
 	"\x03Get\x12\x1b.waypoint.bucket.GetRequest\x1a\x1c.waypoint.bucket.GetResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -409,42 +522,47 @@ func file_api_bucketpb_service_proto_rawDescGZIP() []byte {
 	return file_api_bucketpb_service_proto_rawDescData
 }
 
-var file_api_bucketpb_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_bucketpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_api_bucketpb_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_api_bucketpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_bucketpb_service_proto_goTypes = []any{
 	(Versioning)(0),             // 0: waypoint.bucket.Versioning
-	(*SetupRequest)(nil),        // 1: waypoint.bucket.SetupRequest
-	(*SetupResponse)(nil),       // 2: waypoint.bucket.SetupResponse
-	(*GetRequest)(nil),          // 3: waypoint.bucket.GetRequest
-	(*GetResponse)(nil),         // 4: waypoint.bucket.GetResponse
-	(*GetRecoveryRequest)(nil),  // 5: waypoint.bucket.GetRecoveryRequest
-	(*GetRecoveryResponse)(nil), // 6: waypoint.bucket.GetRecoveryResponse
-	(*backuppb.Store)(nil),      // 7: waypoint.backup.Store
-	(*Secrets)(nil),             // 8: waypoint.bucket.Secrets
-	(*Settings)(nil),            // 9: waypoint.bucket.Settings
-	(*Schedule)(nil),            // 10: waypoint.bucket.Schedule
+	(VersionDeletion)(0),        // 1: waypoint.bucket.VersionDeletion
+	(*SetupRequest)(nil),        // 2: waypoint.bucket.SetupRequest
+	(*SetupResponse)(nil),       // 3: waypoint.bucket.SetupResponse
+	(*ClearMarkRequest)(nil),    // 4: waypoint.bucket.ClearMarkRequest
+	(*GetRequest)(nil),          // 5: waypoint.bucket.GetRequest
+	(*GetResponse)(nil),         // 6: waypoint.bucket.GetResponse
+	(*GetRecoveryRequest)(nil),  // 7: waypoint.bucket.GetRecoveryRequest
+	(*GetRecoveryResponse)(nil), // 8: waypoint.bucket.GetRecoveryResponse
+	(*backuppb.Store)(nil),      // 9: waypoint.backup.Store
+	(*Secrets)(nil),             // 10: waypoint.bucket.Secrets
+	(*Settings)(nil),            // 11: waypoint.bucket.Settings
+	(*Schedule)(nil),            // 12: waypoint.bucket.Schedule
 }
 var file_api_bucketpb_service_proto_depIdxs = []int32{
-	7,  // 0: waypoint.bucket.SetupRequest.store:type_name -> waypoint.backup.Store
-	8,  // 1: waypoint.bucket.SetupRequest.secrets:type_name -> waypoint.bucket.Secrets
-	9,  // 2: waypoint.bucket.SetupResponse.settings:type_name -> waypoint.bucket.Settings
+	9,  // 0: waypoint.bucket.SetupRequest.store:type_name -> waypoint.backup.Store
+	10, // 1: waypoint.bucket.SetupRequest.secrets:type_name -> waypoint.bucket.Secrets
+	11, // 2: waypoint.bucket.SetupResponse.settings:type_name -> waypoint.bucket.Settings
 	0,  // 3: waypoint.bucket.SetupResponse.versioning:type_name -> waypoint.bucket.Versioning
-	9,  // 4: waypoint.bucket.GetResponse.settings:type_name -> waypoint.bucket.Settings
-	9,  // 5: waypoint.bucket.GetRecoveryResponse.settings:type_name -> waypoint.bucket.Settings
-	8,  // 6: waypoint.bucket.GetRecoveryResponse.secrets:type_name -> waypoint.bucket.Secrets
-	1,  // 7: waypoint.bucket.BucketService.Setup:input_type -> waypoint.bucket.SetupRequest
-	10, // 8: waypoint.bucket.BucketService.SetSchedule:input_type -> waypoint.bucket.Schedule
-	3,  // 9: waypoint.bucket.BucketService.Get:input_type -> waypoint.bucket.GetRequest
-	5,  // 10: waypoint.bucket.BucketService.GetRecovery:input_type -> waypoint.bucket.GetRecoveryRequest
-	2,  // 11: waypoint.bucket.BucketService.Setup:output_type -> waypoint.bucket.SetupResponse
-	4,  // 12: waypoint.bucket.BucketService.SetSchedule:output_type -> waypoint.bucket.GetResponse
-	4,  // 13: waypoint.bucket.BucketService.Get:output_type -> waypoint.bucket.GetResponse
-	6,  // 14: waypoint.bucket.BucketService.GetRecovery:output_type -> waypoint.bucket.GetRecoveryResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	1,  // 4: waypoint.bucket.SetupResponse.version_deletion:type_name -> waypoint.bucket.VersionDeletion
+	11, // 5: waypoint.bucket.GetResponse.settings:type_name -> waypoint.bucket.Settings
+	11, // 6: waypoint.bucket.GetRecoveryResponse.settings:type_name -> waypoint.bucket.Settings
+	10, // 7: waypoint.bucket.GetRecoveryResponse.secrets:type_name -> waypoint.bucket.Secrets
+	2,  // 8: waypoint.bucket.BucketService.Setup:input_type -> waypoint.bucket.SetupRequest
+	12, // 9: waypoint.bucket.BucketService.SetSchedule:input_type -> waypoint.bucket.Schedule
+	4,  // 10: waypoint.bucket.BucketService.ClearMark:input_type -> waypoint.bucket.ClearMarkRequest
+	5,  // 11: waypoint.bucket.BucketService.Get:input_type -> waypoint.bucket.GetRequest
+	7,  // 12: waypoint.bucket.BucketService.GetRecovery:input_type -> waypoint.bucket.GetRecoveryRequest
+	3,  // 13: waypoint.bucket.BucketService.Setup:output_type -> waypoint.bucket.SetupResponse
+	6,  // 14: waypoint.bucket.BucketService.SetSchedule:output_type -> waypoint.bucket.GetResponse
+	6,  // 15: waypoint.bucket.BucketService.ClearMark:output_type -> waypoint.bucket.GetResponse
+	6,  // 16: waypoint.bucket.BucketService.Get:output_type -> waypoint.bucket.GetResponse
+	8,  // 17: waypoint.bucket.BucketService.GetRecovery:output_type -> waypoint.bucket.GetRecoveryResponse
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_bucketpb_service_proto_init() }
@@ -458,8 +576,8 @@ func file_api_bucketpb_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_bucketpb_service_proto_rawDesc), len(file_api_bucketpb_service_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   6,
+			NumEnums:      2,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

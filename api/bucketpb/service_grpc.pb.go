@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	BucketService_Setup_FullMethodName       = "/waypoint.bucket.BucketService/Setup"
 	BucketService_SetSchedule_FullMethodName = "/waypoint.bucket.BucketService/SetSchedule"
+	BucketService_ClearMark_FullMethodName   = "/waypoint.bucket.BucketService/ClearMark"
 	BucketService_Get_FullMethodName         = "/waypoint.bucket.BucketService/Get"
 	BucketService_GetRecovery_FullMethodName = "/waypoint.bucket.BucketService/GetRecovery"
 )
@@ -33,6 +34,9 @@ type BucketServiceClient interface {
 	Setup(ctx context.Context, in *SetupRequest, opts ...grpc.CallOption) (*SetupResponse, error)
 	// SetSchedule changes the fields that the request has. It needs node version 7.
 	SetSchedule(ctx context.Context, in *Schedule, opts ...grpc.CallOption) (*GetResponse, error)
+	// ClearMark lets a restored cluster and its original both do all their work. Either of them takes the call. It needs
+	// node version 7.
+	ClearMark(ctx context.Context, in *ClearMarkRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// GetRecovery returns the content of the recovery file.
 	GetRecovery(ctx context.Context, in *GetRecoveryRequest, opts ...grpc.CallOption) (*GetRecoveryResponse, error)
@@ -60,6 +64,16 @@ func (c *bucketServiceClient) SetSchedule(ctx context.Context, in *Schedule, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetResponse)
 	err := c.cc.Invoke(ctx, BucketService_SetSchedule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *bucketServiceClient) ClearMark(ctx context.Context, in *ClearMarkRequest, opts ...grpc.CallOption) (*GetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetResponse)
+	err := c.cc.Invoke(ctx, BucketService_ClearMark_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -94,6 +108,9 @@ type BucketServiceServer interface {
 	Setup(context.Context, *SetupRequest) (*SetupResponse, error)
 	// SetSchedule changes the fields that the request has. It needs node version 7.
 	SetSchedule(context.Context, *Schedule) (*GetResponse, error)
+	// ClearMark lets a restored cluster and its original both do all their work. Either of them takes the call. It needs
+	// node version 7.
+	ClearMark(context.Context, *ClearMarkRequest) (*GetResponse, error)
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// GetRecovery returns the content of the recovery file.
 	GetRecovery(context.Context, *GetRecoveryRequest) (*GetRecoveryResponse, error)
@@ -112,6 +129,9 @@ func (UnimplementedBucketServiceServer) Setup(context.Context, *SetupRequest) (*
 }
 func (UnimplementedBucketServiceServer) SetSchedule(context.Context, *Schedule) (*GetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetSchedule not implemented")
+}
+func (UnimplementedBucketServiceServer) ClearMark(context.Context, *ClearMarkRequest) (*GetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClearMark not implemented")
 }
 func (UnimplementedBucketServiceServer) Get(context.Context, *GetRequest) (*GetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
@@ -176,6 +196,24 @@ func _BucketService_SetSchedule_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BucketService_ClearMark_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClearMarkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BucketServiceServer).ClearMark(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BucketService_ClearMark_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BucketServiceServer).ClearMark(ctx, req.(*ClearMarkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BucketService_Get_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetRequest)
 	if err := dec(in); err != nil {
@@ -226,6 +264,10 @@ var BucketService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetSchedule",
 			Handler:    _BucketService_SetSchedule_Handler,
+		},
+		{
+			MethodName: "ClearMark",
+			Handler:    _BucketService_ClearMark_Handler,
 		},
 		{
 			MethodName: "Get",

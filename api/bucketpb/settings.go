@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -36,18 +37,20 @@ func (x *Settings) Restoring() bool {
 // Writable reports whether the cluster has a bucket to which it may write.
 func (x *Settings) Writable() bool { return x != nil && !x.Trial() }
 
-// HasFolder reports whether a folder is that of this cluster, or of one from which it was restored.
+// HasFolder reports whether a folder is the cluster's present one, or one of its earlier ones.
 func (x *Settings) HasFolder(folder string) bool {
 	return x != nil && (folder == x.GetFolder() || slices.Contains(x.GetEarlierFolders(), folder))
 }
 
-// Public returns a copy of the settings without the sealed secrets.
+// Public returns a copy of the settings without the sealed secrets, and without what only the servers need.
 func (x *Settings) Public() *Settings {
 	if x == nil {
 		return nil
 	}
 	public := proto.CloneOf(x)
 	public.SealedSecrets = nil
+	public.Abandoned = nil
+	public.GatewayKeys = nil
 	return public
 }
 
@@ -85,8 +88,27 @@ func (x *Settings) Repository(kind, project, workspace, name string) *backuppb.S
 	return &backuppb.Store{
 		Gateway: true,
 		Bucket:  x.GetStore().GetBucket(),
-		Path:    path.Join(x.GetStore().GetPath(), place.Path()),
+		Path:    x.PresentPath(path.Join(x.GetStore().GetPath(), place.Path())),
 	}
+}
+
+// FirstPath returns the path of the first repository of a volume or a database, given the path of any of them. The
+// first one ends with an ID, and each later one adds a dot and its number.
+func FirstPath(repository string) string {
+	extension := path.Ext(repository)
+	if _, err := strconv.ParseUint(strings.TrimPrefix(extension, "."), 10, 32); err != nil {
+		return repository
+	}
+	return strings.TrimSuffix(repository, extension)
+}
+
+// PresentPath is like FirstPath, for the repository that gets the next backups.
+func (x *Settings) PresentPath(repository string) string {
+	first := FirstPath(repository)
+	if abandoned := x.GetAbandoned()[first]; abandoned > 0 {
+		return first + "." + strconv.Itoa(int(abandoned)+1)
+	}
+	return first
 }
 
 // PlaceOf is the inverse of Repository. It also accepts the repositories in earlier folders.

@@ -1,6 +1,9 @@
 package checkpointpb
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // Trouble says why users cannot rely on the backups of the workspace, or returns "".
 func (x *WorkspaceStatus) Trouble() string {
@@ -23,6 +26,8 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	}
 	if x.GetTestOff() {
 		notes = append(notes, "The weekly test is off.")
+	} else if every := x.GetStatus().GetTestEvery(); every != nil {
+		notes = append(notes, fmt.Sprintf("It is tested every %g days.", every.AsDuration().Hours()/24))
 	}
 	if x.GetTestObstacle() != "" {
 		notes = append(notes, "No test can begin: "+x.GetTestObstacle()+".")

@@ -157,6 +157,114 @@ func (x *FinishResponse) GetLeftOut() []string {
 	return nil
 }
 
+// VerifyRequest asks whether the cluster's bucket has all objects that the backups of the calling job's workspace need.
+type VerifyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// finishing is what the job is about to report. It is unset before the job has taken its checkpoint.
+	Finishing     *FinishRequest `protobuf:"bytes,2,opt,name=finishing,proto3" json:"finishing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyRequest) Reset() {
+	*x = VerifyRequest{}
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyRequest) ProtoMessage() {}
+
+func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
+func (*VerifyRequest) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *VerifyRequest) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *VerifyRequest) GetFinishing() *FinishRequest {
+	if x != nil {
+		return x.Finishing
+	}
+	return nil
+}
+
+type VerifyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// missing is about the checkpoint that the job is finishing.
+	Missing []*Missing `protobuf:"bytes,1,rep,name=missing,proto3" json:"missing,omitempty"`
+	// incomplete counts the saved checkpoints of the workspace that lack objects.
+	Incomplete    uint32 `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyResponse) Reset() {
+	*x = VerifyResponse{}
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyResponse) ProtoMessage() {}
+
+func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
+func (*VerifyResponse) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *VerifyResponse) GetMissing() []*Missing {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *VerifyResponse) GetIncomplete() uint32 {
+	if x != nil {
+		return x.Incomplete
+	}
+	return 0
+}
+
 // LeaveOutRequest names all volumes of the calling job's workspace that say "backup = false".
 type LeaveOutRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -168,7 +276,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -180,7 +288,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -193,7 +301,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LeaveOutRequest) GetFence() *deploymentpb.Fence {
@@ -218,7 +326,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -230,7 +338,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -243,7 +351,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{3}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{5}
 }
 
 type StatusRequest struct {
@@ -257,7 +365,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -269,7 +377,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -282,7 +390,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{4}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StatusRequest) GetProject() string {
@@ -309,14 +417,19 @@ type StatusResponse struct {
 	// problem says why the backups of the whole cluster need attention.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	// workspaces are sorted by project and name. Forks and previews are not among them.
-	Workspaces    []*WorkspaceStatus `protobuf:"bytes,5,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Workspaces []*WorkspaceStatus `protobuf:"bytes,5,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	// checked_at is when all backups were last compared with the bucket, which then had stored_bytes.
+	CheckedAt   *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
+	StoredBytes uint64                 `protobuf:"varint,901,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// downloaded_bytes is what the servers have read from the bucket in the last 30 days.
+	DownloadedBytes uint64 `protobuf:"varint,902,opt,name=downloaded_bytes,json=downloadedBytes,proto3" json:"downloaded_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +441,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +454,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{5}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StatusResponse) GetLocation() string {
@@ -379,6 +492,27 @@ func (x *StatusResponse) GetWorkspaces() []*WorkspaceStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetCheckedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CheckedAt
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetDownloadedBytes() uint64 {
+	if x != nil {
+		return x.DownloadedBytes
+	}
+	return 0
+}
+
 // WorkspaceStatus says how the backups of a workspace are going.
 type WorkspaceStatus struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -408,7 +542,7 @@ type WorkspaceStatus struct {
 
 func (x *WorkspaceStatus) Reset() {
 	*x = WorkspaceStatus{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -420,7 +554,7 @@ func (x *WorkspaceStatus) String() string {
 func (*WorkspaceStatus) ProtoMessage() {}
 
 func (x *WorkspaceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -433,7 +567,7 @@ func (x *WorkspaceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceStatus.ProtoReflect.Descriptor instead.
 func (*WorkspaceStatus) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{6}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WorkspaceStatus) GetProject() string {
@@ -532,7 +666,7 @@ type SetTestRequest struct {
 
 func (x *SetTestRequest) Reset() {
 	*x = SetTestRequest{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +678,7 @@ func (x *SetTestRequest) String() string {
 func (*SetTestRequest) ProtoMessage() {}
 
 func (x *SetTestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +691,7 @@ func (x *SetTestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTestRequest.ProtoReflect.Descriptor instead.
 func (*SetTestRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{7}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetTestRequest) GetProject() string {
@@ -589,7 +723,7 @@ type SetTestResponse struct {
 
 func (x *SetTestResponse) Reset() {
 	*x = SetTestResponse{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +735,7 @@ func (x *SetTestResponse) String() string {
 func (*SetTestResponse) ProtoMessage() {}
 
 func (x *SetTestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,19 +748,21 @@ func (x *SetTestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTestResponse.ProtoReflect.Descriptor instead.
 func (*SetTestResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{8}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{10}
 }
 
 type ForgetRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ids   []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// incomplete adds all checkpoints of which the bucket has lost objects. Since node version 7.
+	Incomplete    bool `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +774,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +787,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{9}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ForgetRequest) GetIds() []string {
@@ -661,17 +797,25 @@ func (x *ForgetRequest) GetIds() []string {
 	return nil
 }
 
+func (x *ForgetRequest) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 type ForgetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// unused has the locations of the repositories in the cluster's bucket that only these checkpoints needed.
 	Unused        []string `protobuf:"bytes,1,rep,name=unused,proto3" json:"unused,omitempty"`
+	Ids           []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +827,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,12 +840,19 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{10}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ForgetResponse) GetUnused() []string {
 	if x != nil {
 		return x.Unused
+	}
+	return nil
+}
+
+func (x *ForgetResponse) GetIds() []string {
+	if x != nil {
+		return x.Ids
 	}
 	return nil
 }
@@ -723,14 +874,22 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"+\n" +
 	"\x0eFinishResponse\x12\x19\n" +
-	"\bleft_out\x18\x01 \x03(\tR\aleftOut\"d\n" +
+	"\bleft_out\x18\x01 \x03(\tR\aleftOut\"\x83\x01\n" +
+	"\rVerifyRequest\x120\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12@\n" +
+	"\tfinishing\x18\x02 \x01(\v2\".waypoint.checkpoint.FinishRequestR\tfinishing\"h\n" +
+	"\x0eVerifyResponse\x126\n" +
+	"\amissing\x18\x01 \x03(\v2\x1c.waypoint.checkpoint.MissingR\amissing\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\rR\n" +
+	"incomplete\"d\n" +
 	"\x0fLeaveOutRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
 	"\avolumes\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\avolumes\"\x12\n" +
 	"\x10LeaveOutResponse\"G\n" +
 	"\rStatusRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
-	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\x8e\x02\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\x9a\x03\n" +
 	"\x0eStatusResponse\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12;\n" +
 	"\vmanifest_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -739,7 +898,11 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12D\n" +
 	"\n" +
 	"workspaces\x18\x05 \x03(\v2$.waypoint.checkpoint.WorkspaceStatusR\n" +
-	"workspaces\"\x9f\x03\n" +
+	"workspaces\x12:\n" +
+	"\n" +
+	"checked_at\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x12\"\n" +
+	"\fstored_bytes\x18\x85\a \x01(\x04R\vstoredBytes\x12*\n" +
+	"\x10downloaded_bytes\x18\x86\a \x01(\x04R\x0fdownloadedBytes\"\x9f\x03\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -758,14 +921,20 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
 	"\x03off\x18\x03 \x01(\bR\x03off\"\x11\n" +
-	"\x0fSetTestResponse\"(\n" +
+	"\x0fSetTestResponse\"H\n" +
 	"\rForgetRequest\x12\x17\n" +
-	"\x03ids\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\bR\x03ids\"(\n" +
+	"\x03ids\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\bR\x03ids\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\bR\n" +
+	"incomplete\":\n" +
 	"\x0eForgetResponse\x12\x16\n" +
-	"\x06unused\x18\x01 \x03(\tR\x06unused2\xfa\x03\n" +
+	"\x06unused\x18\x01 \x03(\tR\x06unused\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids2\xda\x04\n" +
 	"\rBackupService\x12`\n" +
 	"\x06Status\x12\".waypoint.checkpoint.StatusRequest\x1a#.waypoint.checkpoint.StatusResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12^\n" +
+	"\x06Verify\x12\".waypoint.checkpoint.VerifyRequest\x1a#.waypoint.checkpoint.VerifyResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x06\x10\x02(\x04\x12^\n" +
 	"\x06Finish\x12\".waypoint.checkpoint.FinishRequest\x1a#.waypoint.checkpoint.FinishResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04\x12d\n" +
 	"\bLeaveOut\x12$.waypoint.checkpoint.LeaveOutRequest\x1a%.waypoint.checkpoint.LeaveOutResponse\"\v\xea\xe0\x18\a\n" +
@@ -787,51 +956,60 @@ func file_api_checkpointpb_backup_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_backup_proto_rawDescData
 }
 
-var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_api_checkpointpb_backup_proto_goTypes = []any{
 	(*FinishRequest)(nil),         // 0: waypoint.checkpoint.FinishRequest
 	(*FinishResponse)(nil),        // 1: waypoint.checkpoint.FinishResponse
-	(*LeaveOutRequest)(nil),       // 2: waypoint.checkpoint.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 3: waypoint.checkpoint.LeaveOutResponse
-	(*StatusRequest)(nil),         // 4: waypoint.checkpoint.StatusRequest
-	(*StatusResponse)(nil),        // 5: waypoint.checkpoint.StatusResponse
-	(*WorkspaceStatus)(nil),       // 6: waypoint.checkpoint.WorkspaceStatus
-	(*SetTestRequest)(nil),        // 7: waypoint.checkpoint.SetTestRequest
-	(*SetTestResponse)(nil),       // 8: waypoint.checkpoint.SetTestResponse
-	(*ForgetRequest)(nil),         // 9: waypoint.checkpoint.ForgetRequest
-	(*ForgetResponse)(nil),        // 10: waypoint.checkpoint.ForgetResponse
-	nil,                           // 11: waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
-	(*deploymentpb.Fence)(nil),    // 12: waypoint.deployment.Fence
-	(*Image)(nil),                 // 13: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*backuppb.Failure)(nil),      // 15: waypoint.backup.Failure
-	(*backuppb.Status)(nil),       // 16: waypoint.backup.Status
+	(*VerifyRequest)(nil),         // 2: waypoint.checkpoint.VerifyRequest
+	(*VerifyResponse)(nil),        // 3: waypoint.checkpoint.VerifyResponse
+	(*LeaveOutRequest)(nil),       // 4: waypoint.checkpoint.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 5: waypoint.checkpoint.LeaveOutResponse
+	(*StatusRequest)(nil),         // 6: waypoint.checkpoint.StatusRequest
+	(*StatusResponse)(nil),        // 7: waypoint.checkpoint.StatusResponse
+	(*WorkspaceStatus)(nil),       // 8: waypoint.checkpoint.WorkspaceStatus
+	(*SetTestRequest)(nil),        // 9: waypoint.checkpoint.SetTestRequest
+	(*SetTestResponse)(nil),       // 10: waypoint.checkpoint.SetTestResponse
+	(*ForgetRequest)(nil),         // 11: waypoint.checkpoint.ForgetRequest
+	(*ForgetResponse)(nil),        // 12: waypoint.checkpoint.ForgetResponse
+	nil,                           // 13: waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	(*deploymentpb.Fence)(nil),    // 14: waypoint.deployment.Fence
+	(*Image)(nil),                 // 15: waypoint.checkpoint.Image
+	(*Missing)(nil),               // 16: waypoint.checkpoint.Missing
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*backuppb.Failure)(nil),      // 18: waypoint.backup.Failure
+	(*backuppb.Status)(nil),       // 19: waypoint.backup.Status
 }
 var file_api_checkpointpb_backup_proto_depIdxs = []int32{
-	12, // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
-	13, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
-	11, // 2: waypoint.checkpoint.FinishRequest.database_bytes:type_name -> waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
-	12, // 3: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
-	14, // 4: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
-	15, // 5: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
-	6,  // 6: waypoint.checkpoint.StatusResponse.workspaces:type_name -> waypoint.checkpoint.WorkspaceStatus
-	14, // 7: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
-	16, // 8: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
-	4,  // 9: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
-	0,  // 10: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
-	2,  // 11: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
-	7,  // 12: waypoint.checkpoint.BackupService.SetTest:input_type -> waypoint.checkpoint.SetTestRequest
-	9,  // 13: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
-	5,  // 14: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
-	1,  // 15: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
-	3,  // 16: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
-	8,  // 17: waypoint.checkpoint.BackupService.SetTest:output_type -> waypoint.checkpoint.SetTestResponse
-	10, // 18: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
-	14, // [14:19] is the sub-list for method output_type
-	9,  // [9:14] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	14, // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
+	15, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
+	13, // 2: waypoint.checkpoint.FinishRequest.database_bytes:type_name -> waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	14, // 3: waypoint.checkpoint.VerifyRequest.fence:type_name -> waypoint.deployment.Fence
+	0,  // 4: waypoint.checkpoint.VerifyRequest.finishing:type_name -> waypoint.checkpoint.FinishRequest
+	16, // 5: waypoint.checkpoint.VerifyResponse.missing:type_name -> waypoint.checkpoint.Missing
+	14, // 6: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
+	17, // 7: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
+	18, // 8: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
+	8,  // 9: waypoint.checkpoint.StatusResponse.workspaces:type_name -> waypoint.checkpoint.WorkspaceStatus
+	17, // 10: waypoint.checkpoint.StatusResponse.checked_at:type_name -> google.protobuf.Timestamp
+	17, // 11: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
+	19, // 12: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
+	6,  // 13: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
+	2,  // 14: waypoint.checkpoint.BackupService.Verify:input_type -> waypoint.checkpoint.VerifyRequest
+	0,  // 15: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
+	4,  // 16: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
+	9,  // 17: waypoint.checkpoint.BackupService.SetTest:input_type -> waypoint.checkpoint.SetTestRequest
+	11, // 18: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
+	7,  // 19: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
+	3,  // 20: waypoint.checkpoint.BackupService.Verify:output_type -> waypoint.checkpoint.VerifyResponse
+	1,  // 21: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
+	5,  // 22: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
+	10, // 23: waypoint.checkpoint.BackupService.SetTest:output_type -> waypoint.checkpoint.SetTestResponse
+	12, // 24: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
+	19, // [19:25] is the sub-list for method output_type
+	13, // [13:19] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_backup_proto_init() }
@@ -846,7 +1024,7 @@ func file_api_checkpointpb_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_backup_proto_rawDesc), len(file_api_checkpointpb_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	BackupService_Status_FullMethodName   = "/waypoint.checkpoint.BackupService/Status"
+	BackupService_Verify_FullMethodName   = "/waypoint.checkpoint.BackupService/Verify"
 	BackupService_Finish_FullMethodName   = "/waypoint.checkpoint.BackupService/Finish"
 	BackupService_LeaveOut_FullMethodName = "/waypoint.checkpoint.BackupService/LeaveOut"
 	BackupService_SetTest_FullMethodName  = "/waypoint.checkpoint.BackupService/SetTest"
@@ -33,6 +34,9 @@ const (
 // BackupService is about the checkpoints that are saved in the cluster's bucket. Changes need node version 6.
 type BackupServiceClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
+	// Verify records what it finds. A repository whose newest backup lacks objects is replaced by a new one. It needs node
+	// version 7.
+	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
 	// Finish marks a checkpoint as saved, and thins out the older ones of its workspace.
 	Finish(ctx context.Context, in *FinishRequest, opts ...grpc.CallOption) (*FinishResponse, error)
 	// LeaveOut is for jobs that deploy.
@@ -55,6 +59,16 @@ func (c *backupServiceClient) Status(ctx context.Context, in *StatusRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StatusResponse)
 	err := c.cc.Invoke(ctx, BackupService_Status_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *backupServiceClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VerifyResponse)
+	err := c.cc.Invoke(ctx, BackupService_Verify_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +122,9 @@ func (c *backupServiceClient) Forget(ctx context.Context, in *ForgetRequest, opt
 // BackupService is about the checkpoints that are saved in the cluster's bucket. Changes need node version 6.
 type BackupServiceServer interface {
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
+	// Verify records what it finds. A repository whose newest backup lacks objects is replaced by a new one. It needs node
+	// version 7.
+	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
 	// Finish marks a checkpoint as saved, and thins out the older ones of its workspace.
 	Finish(context.Context, *FinishRequest) (*FinishResponse, error)
 	// LeaveOut is for jobs that deploy.
@@ -128,6 +145,9 @@ type UnimplementedBackupServiceServer struct{}
 
 func (UnimplementedBackupServiceServer) Status(context.Context, *StatusRequest) (*StatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
+}
+func (UnimplementedBackupServiceServer) Verify(context.Context, *VerifyRequest) (*VerifyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Verify not implemented")
 }
 func (UnimplementedBackupServiceServer) Finish(context.Context, *FinishRequest) (*FinishResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Finish not implemented")
@@ -176,6 +196,24 @@ func _BackupService_Status_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(BackupServiceServer).Status(ctx, req.(*StatusRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _BackupService_Verify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VerifyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).Verify(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_Verify_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).Verify(ctx, req.(*VerifyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -262,6 +300,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Status",
 			Handler:    _BackupService_Status_Handler,
+		},
+		{
+			MethodName: "Verify",
+			Handler:    _BackupService_Verify_Handler,
 		},
 		{
 			MethodName: "Finish",

@@ -83,3 +83,6 @@ func (x *ListRollbacksResponse) Find(id string) *Rollback {
 	}
 	return nil
 }
+
+// IsWhole reports whether a saved checkpoint has all parts of its workspace, and the bucket has all of their objects.
+func (x *Checkpoint) IsWhole() bool { return !x.GetPartial() && len(x.GetMissing()) == 0 }

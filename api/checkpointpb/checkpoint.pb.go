@@ -78,7 +78,7 @@ func (x Kept_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Kept_Outcome.Descriptor instead.
 func (Kept_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Checkpoint is a workspace at one instant. A saved checkpoint has all that a restore needs, so it outlives its
@@ -127,8 +127,11 @@ type Checkpoint struct {
 	Shrunk []string `protobuf:"bytes,903,rep,name=shrunk,proto3" json:"shrunk,omitempty"`
 	// precedes_shrinking is true for that earlier checkpoint, which newer ones therefore do not displace.
 	PrecedesShrinking bool `protobuf:"varint,904,opt,name=precedes_shrinking,json=precedesShrinking,proto3" json:"precedes_shrinking,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// missing has the parts of which the cluster's bucket has lost objects. Such a checkpoint does not count as a backup
+	// of its workspace, until they are back.
+	Missing       []*Missing `protobuf:"bytes,905,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
@@ -329,6 +332,93 @@ func (x *Checkpoint) GetPrecedesShrinking() bool {
 	return false
 }
 
+func (x *Checkpoint) GetMissing() []*Missing {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// Missing describes a part of a checkpoint whose objects are not all in the bucket.
+type Missing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Exactly one of volume, database and image is set.
+	Volume   string `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Database string `protobuf:"bytes,2,opt,name=database,proto3" json:"database,omitempty"`
+	Image    string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
+	// path is that of the repository. It is empty for an image.
+	Path string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// objects says for display what is not there, such as "the WAL segment 000000010000000000000005".
+	Objects       string `protobuf:"bytes,5,opt,name=objects,proto3" json:"objects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Missing) Reset() {
+	*x = Missing{}
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Missing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Missing) ProtoMessage() {}
+
+func (x *Missing) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Missing.ProtoReflect.Descriptor instead.
+func (*Missing) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Missing) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *Missing) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
+func (x *Missing) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *Missing) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Missing) GetObjects() string {
+	if x != nil {
+		return x.Objects
+	}
+	return ""
+}
+
 // Original describes the kept checkpoint whose instant and snapshots a saved one shares.
 type Original struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -340,7 +430,7 @@ type Original struct {
 
 func (x *Original) Reset() {
 	*x = Original{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +442,7 @@ func (x *Original) String() string {
 func (*Original) ProtoMessage() {}
 
 func (x *Original) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +455,7 @@ func (x *Original) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Original.ProtoReflect.Descriptor instead.
 func (*Original) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Original) GetId() string {
@@ -405,7 +495,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +507,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +520,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Kept) GetVerb() string {
@@ -495,7 +585,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -507,7 +597,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -520,7 +610,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Settings) GetVariables() []*configpb.Variable {
@@ -566,7 +656,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +668,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +681,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *App) GetName() string {
@@ -643,7 +733,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +745,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +758,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Volume) GetName() string {
@@ -753,7 +843,7 @@ type Database struct {
 
 func (x *Database) Reset() {
 	*x = Database{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +855,7 @@ func (x *Database) String() string {
 func (*Database) ProtoMessage() {}
 
 func (x *Database) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +868,7 @@ func (x *Database) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Database.ProtoReflect.Descriptor instead.
 func (*Database) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Database) GetName() string {
@@ -843,7 +933,7 @@ type Repository struct {
 
 func (x *Repository) Reset() {
 	*x = Repository{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +945,7 @@ func (x *Repository) String() string {
 func (*Repository) ProtoMessage() {}
 
 func (x *Repository) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +958,7 @@ func (x *Repository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repository.ProtoReflect.Descriptor instead.
 func (*Repository) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Repository) GetStore() *backuppb.Store {
@@ -901,7 +991,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1003,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1016,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Image) GetName() string {
@@ -961,7 +1051,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\b\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\b\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -990,7 +1080,14 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x06target\x18\x85\a \x01(\tB\x05\xf8\xe0\x18\xb0\"R\x06target\x12:\n" +
 	"\boriginal\x18\x86\a \x01(\v2\x1d.waypoint.checkpoint.OriginalR\boriginal\x12\x1e\n" +
 	"\x06shrunk\x18\x87\a \x03(\tB\x05\x80\xe1\x18\x80\x10R\x06shrunk\x12.\n" +
-	"\x12precedes_shrinking\x18\x88\a \x01(\bR\x11precedesShrinking\"I\n" +
+	"\x12precedes_shrinking\x18\x88\a \x01(\bR\x11precedesShrinking\x12>\n" +
+	"\amissing\x18\x89\a \x03(\v2\x1c.waypoint.checkpoint.MissingB\x05\x80\xe1\x18\x80 R\amissing\"\x8f\x01\n" +
+	"\aMissing\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
+	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1b\n" +
+	"\x05image\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x19\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x12\x18\n" +
+	"\aobjects\x18\x05 \x01(\tR\aobjects\"I\n" +
 	"\bOriginal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\x04kept\x18\x02 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\xc1\x02\n" +
@@ -1066,57 +1163,59 @@ func file_api_checkpointpb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_api_checkpointpb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
 	(Kept_Outcome)(0),                 // 0: waypoint.checkpoint.Kept.Outcome
 	(*Checkpoint)(nil),                // 1: waypoint.checkpoint.Checkpoint
-	(*Original)(nil),                  // 2: waypoint.checkpoint.Original
-	(*Kept)(nil),                      // 3: waypoint.checkpoint.Kept
-	(*Settings)(nil),                  // 4: waypoint.checkpoint.Settings
-	(*App)(nil),                       // 5: waypoint.checkpoint.App
-	(*Volume)(nil),                    // 6: waypoint.checkpoint.Volume
-	(*Database)(nil),                  // 7: waypoint.checkpoint.Database
-	(*Repository)(nil),                // 8: waypoint.checkpoint.Repository
-	(*Image)(nil),                     // 9: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 11: google.protobuf.Duration
-	(backuppb.Reason)(0),              // 12: waypoint.backup.Reason
-	(*configpb.Variable)(nil),         // 13: waypoint.config.Variable
-	(*projectpb.GeneratedSecret)(nil), // 14: waypoint.project.GeneratedSecret
-	(*hostnamepb.Hostname)(nil),       // 15: waypoint.hostname.Hostname
-	(*projectpb.Variable)(nil),        // 16: waypoint.project.Variable
-	(*copiespb.Options)(nil),          // 17: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 18: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 19: waypoint.backup.Store
+	(*Missing)(nil),                   // 2: waypoint.checkpoint.Missing
+	(*Original)(nil),                  // 3: waypoint.checkpoint.Original
+	(*Kept)(nil),                      // 4: waypoint.checkpoint.Kept
+	(*Settings)(nil),                  // 5: waypoint.checkpoint.Settings
+	(*App)(nil),                       // 6: waypoint.checkpoint.App
+	(*Volume)(nil),                    // 7: waypoint.checkpoint.Volume
+	(*Database)(nil),                  // 8: waypoint.checkpoint.Database
+	(*Repository)(nil),                // 9: waypoint.checkpoint.Repository
+	(*Image)(nil),                     // 10: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil),     // 11: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 12: google.protobuf.Duration
+	(backuppb.Reason)(0),              // 13: waypoint.backup.Reason
+	(*configpb.Variable)(nil),         // 14: waypoint.config.Variable
+	(*projectpb.GeneratedSecret)(nil), // 15: waypoint.project.GeneratedSecret
+	(*hostnamepb.Hostname)(nil),       // 16: waypoint.hostname.Hostname
+	(*projectpb.Variable)(nil),        // 17: waypoint.project.Variable
+	(*copiespb.Options)(nil),          // 18: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 19: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 20: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
-	10, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
-	11, // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
-	5,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
-	6,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
-	7,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
-	10, // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
-	9,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
-	4,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
-	3,  // 8: waypoint.checkpoint.Checkpoint.kept:type_name -> waypoint.checkpoint.Kept
-	12, // 9: waypoint.checkpoint.Checkpoint.reason:type_name -> waypoint.backup.Reason
-	2,  // 10: waypoint.checkpoint.Checkpoint.original:type_name -> waypoint.checkpoint.Original
-	3,  // 11: waypoint.checkpoint.Original.kept:type_name -> waypoint.checkpoint.Kept
-	0,  // 12: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
-	13, // 13: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
-	14, // 14: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
-	15, // 15: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
-	16, // 16: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
-	17, // 17: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	8,  // 18: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	18, // 19: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	8,  // 20: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	19, // 21: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	11, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
+	12, // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
+	6,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
+	7,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
+	8,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
+	11, // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
+	10, // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
+	5,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
+	4,  // 8: waypoint.checkpoint.Checkpoint.kept:type_name -> waypoint.checkpoint.Kept
+	13, // 9: waypoint.checkpoint.Checkpoint.reason:type_name -> waypoint.backup.Reason
+	3,  // 10: waypoint.checkpoint.Checkpoint.original:type_name -> waypoint.checkpoint.Original
+	2,  // 11: waypoint.checkpoint.Checkpoint.missing:type_name -> waypoint.checkpoint.Missing
+	4,  // 12: waypoint.checkpoint.Original.kept:type_name -> waypoint.checkpoint.Kept
+	0,  // 13: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
+	14, // 14: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
+	15, // 15: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
+	16, // 16: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
+	17, // 17: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
+	18, // 18: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	9,  // 19: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	19, // 20: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	9,  // 21: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	20, // 22: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }
@@ -1130,7 +1229,7 @@ func file_api_checkpointpb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_checkpoint_proto_rawDesc), len(file_api_checkpointpb_checkpoint_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,7 +33,13 @@ type Manifest struct {
 	Archive string `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	Keyring string `protobuf:"bytes,5,opt,name=keyring,proto3" json:"keyring,omitempty"`
 	// checkpoints has the newest saved checkpoint of each workspace, without secrets.
-	Checkpoints   []*Checkpoint `protobuf:"bytes,6,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	Checkpoints []*Checkpoint `protobuf:"bytes,6,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	// archive_sha256 and keyring_sha256 are the hashes of those two objects before their encryption, in hex. Release 0.4
+	// has written neither them nor the signature.
+	ArchiveSha256 string `protobuf:"bytes,7,opt,name=archive_sha256,json=archiveSha256,proto3" json:"archive_sha256,omitempty"`
+	KeyringSha256 string `protobuf:"bytes,8,opt,name=keyring_sha256,json=keyringSha256,proto3" json:"keyring_sha256,omitempty"`
+	// signature is an HMAC, in hex, of all that a restore takes from the manifest.
+	Signature     string `protobuf:"bytes,9,opt,name=signature,proto3" json:"signature,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -110,11 +116,32 @@ func (x *Manifest) GetCheckpoints() []*Checkpoint {
 	return nil
 }
 
+func (x *Manifest) GetArchiveSha256() string {
+	if x != nil {
+		return x.ArchiveSha256
+	}
+	return ""
+}
+
+func (x *Manifest) GetKeyringSha256() string {
+	if x != nil {
+		return x.KeyringSha256
+	}
+	return ""
+}
+
+func (x *Manifest) GetSignature() string {
+	if x != nil {
+		return x.Signature
+	}
+	return ""
+}
+
 var File_api_checkpointpb_manifest_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_manifest_proto_rawDesc = "" +
 	"\n" +
-	"\x1fapi/checkpointpb/manifest.proto\x12\x13waypoint.checkpoint\x1a!api/checkpointpb/checkpoint.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x01\n" +
+	"\x1fapi/checkpointpb/manifest.proto\x12\x13waypoint.checkpoint\x1a!api/checkpointpb/checkpoint.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x02\n" +
 	"\bManifest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -122,7 +149,10 @@ const file_api_checkpointpb_manifest_proto_rawDesc = "" +
 	"\btaken_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x12\x18\n" +
 	"\akeyring\x18\x05 \x01(\tR\akeyring\x12A\n" +
-	"\vcheckpoints\x18\x06 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpointsB\x1bZ\x19waypoint/api/checkpointpbb\x06proto3"
+	"\vcheckpoints\x18\x06 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12%\n" +
+	"\x0earchive_sha256\x18\a \x01(\tR\rarchiveSha256\x12%\n" +
+	"\x0ekeyring_sha256\x18\b \x01(\tR\rkeyringSha256\x12\x1c\n" +
+	"\tsignature\x18\t \x01(\tR\tsignatureB\x1bZ\x19waypoint/api/checkpointpbb\x06proto3"
 
 var (
 	file_api_checkpointpb_manifest_proto_rawDescOnce sync.Once

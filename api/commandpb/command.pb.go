@@ -103,7 +103,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -278,6 +278,8 @@ type Command struct {
 	//	*Command_MachineSettingsSet
 	//	*Command_ManifestReport
 	//	*Command_RestoreEnd
+	//	*Command_BucketReport
+	//	*Command_CheckpointsAudit
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
 	//	*Command_MachineReport
@@ -1364,6 +1366,24 @@ func (x *Command) GetRestoreEnd() *RestoreEnd {
 	return nil
 }
 
+func (x *Command) GetBucketReport() *BucketReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BucketReport); ok {
+			return x.BucketReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCheckpointsAudit() *CheckpointsAudit {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckpointsAudit); ok {
+			return x.CheckpointsAudit
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineRegister() *MachineRegister {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineRegister); ok {
@@ -2105,6 +2125,14 @@ type Command_RestoreEnd struct {
 	RestoreEnd *RestoreEnd `protobuf:"bytes,641,opt,name=restore_end,json=restoreEnd,proto3,oneof"` // 6
 }
 
+type Command_BucketReport struct {
+	BucketReport *BucketReport `protobuf:"bytes,900,opt,name=bucket_report,json=bucketReport,proto3,oneof"` // 7
+}
+
+type Command_CheckpointsAudit struct {
+	CheckpointsAudit *CheckpointsAudit `protobuf:"bytes,901,opt,name=checkpoints_audit,json=checkpointsAudit,proto3,oneof"` // 7
+}
+
 type Command_MachineRegister struct {
 	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
 }
@@ -2456,6 +2484,10 @@ func (*Command_MachineSettingsSet) isCommand_Kind() {}
 func (*Command_ManifestReport) isCommand_Kind() {}
 
 func (*Command_RestoreEnd) isCommand_Kind() {}
+
+func (*Command_BucketReport) isCommand_Kind() {}
+
+func (*Command_CheckpointsAudit) isCommand_Kind() {}
 
 func (*Command_MachineRegister) isCommand_Kind() {}
 
@@ -2866,7 +2898,13 @@ type BucketSet struct {
 	// settings has only the store, the sealed secrets, the recipient and the folder.
 	Settings *bucketpb.Settings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
 	// schedule takes the place of settings, and changes only its own fields. Since node version 7.
-	Schedule      *bucketpb.Schedule `protobuf:"bytes,2,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Schedule *bucketpb.Schedule `protobuf:"bytes,2,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// replaced_recipient is set if settings has a new identity. The backups so far then stay readable, unless start_over
+	// is set too. Since node version 7, as are the next.
+	ReplacedRecipient string `protobuf:"bytes,3,opt,name=replaced_recipient,json=replacedRecipient,proto3" json:"replaced_recipient,omitempty"`
+	StartOver         bool   `protobuf:"varint,4,opt,name=start_over,json=startOver,proto3" json:"start_over,omitempty"`
+	// clear_mark takes the place of settings.
+	ClearMark     bool `protobuf:"varint,5,opt,name=clear_mark,json=clearMark,proto3" json:"clear_mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2915,6 +2953,161 @@ func (x *BucketSet) GetSchedule() *bucketpb.Schedule {
 	return nil
 }
 
+func (x *BucketSet) GetReplacedRecipient() string {
+	if x != nil {
+		return x.ReplacedRecipient
+	}
+	return ""
+}
+
+func (x *BucketSet) GetStartOver() bool {
+	if x != nil {
+		return x.StartOver
+	}
+	return false
+}
+
+func (x *BucketSet) GetClearMark() bool {
+	if x != nil {
+		return x.ClearMark
+	}
+	return false
+}
+
+// BucketReport records what a server has seen of the cluster's bucket. It is for servers.
+type BucketReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A report about another folder than the cluster's changes only the downloads.
+	Folder string `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"`
+	// downloaded_bytes is what the server has read since its last report.
+	DownloadedBytes uint64 `protobuf:"varint,2,opt,name=downloaded_bytes,json=downloadedBytes,proto3" json:"downloaded_bytes,omitempty"`
+	// audit has either a failure or the stored bytes. The state machine adds the time. It counts only for endpoint.
+	Audit         *bucketpb.Audit      `protobuf:"bytes,3,opt,name=audit,proto3" json:"audit,omitempty"`
+	Endpoint      string               `protobuf:"bytes,4,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Others        *BucketReport_Others `protobuf:"bytes,5,opt,name=others,proto3" json:"others,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketReport) Reset() {
+	*x = BucketReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketReport) ProtoMessage() {}
+
+func (x *BucketReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketReport.ProtoReflect.Descriptor instead.
+func (*BucketReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BucketReport) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
+func (x *BucketReport) GetDownloadedBytes() uint64 {
+	if x != nil {
+		return x.DownloadedBytes
+	}
+	return 0
+}
+
+func (x *BucketReport) GetAudit() *bucketpb.Audit {
+	if x != nil {
+		return x.Audit
+	}
+	return nil
+}
+
+func (x *BucketReport) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *BucketReport) GetOthers() *BucketReport_Others {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+// CheckpointsAudit records which objects the bucket lacks.
+type CheckpointsAudit struct {
+	state    protoimpl.MessageState      `protogen:"open.v1"`
+	Findings []*CheckpointsAudit_Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	// endpoint is where the bucket was listed. Findings from another one than the cluster's change nothing.
+	Endpoint      string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointsAudit) Reset() {
+	*x = CheckpointsAudit{}
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointsAudit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointsAudit) ProtoMessage() {}
+
+func (x *CheckpointsAudit) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointsAudit.ProtoReflect.Descriptor instead.
+func (*CheckpointsAudit) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CheckpointsAudit) GetFindings() []*CheckpointsAudit_Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *CheckpointsAudit) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
 type Result struct {
@@ -2934,7 +3127,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3139,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3152,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -3055,7 +3248,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3260,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3273,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -3236,7 +3429,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3248,7 +3441,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3261,7 +3454,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -3303,7 +3496,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3508,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3521,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -3360,7 +3553,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3565,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3578,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -3441,7 +3634,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3646,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3659,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -3499,7 +3692,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3704,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3717,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3587,7 +3780,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3792,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3805,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -3641,7 +3834,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3653,7 +3846,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3666,7 +3859,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3703,7 +3896,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3908,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3921,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -3776,7 +3969,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +3981,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +3994,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -3822,7 +4015,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3834,7 +4027,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3847,7 +4040,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -3874,7 +4067,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +4079,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +4092,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -3919,7 +4112,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +4124,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +4137,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -3971,7 +4164,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4176,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4189,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -4062,7 +4255,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4267,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4280,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -4130,7 +4323,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4142,7 +4335,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4155,7 +4348,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -4195,7 +4388,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4207,7 +4400,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4220,7 +4413,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -4234,7 +4427,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4439,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4452,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -4288,7 +4481,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4493,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4506,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Secret) GetName() string {
@@ -4346,7 +4539,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4551,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4564,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -4385,7 +4578,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4590,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4603,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -4430,7 +4623,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4442,7 +4635,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4455,7 +4648,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -4483,7 +4676,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4688,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4701,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4538,7 +4731,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4743,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4756,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4593,7 +4786,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4798,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4811,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4658,7 +4851,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4863,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4876,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4707,7 +4900,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4912,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4925,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4813,7 +5006,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4825,7 +5018,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +5031,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 type NodeUpsert struct {
@@ -4850,7 +5043,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4862,7 +5055,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4875,7 +5068,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4895,7 +5088,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4907,7 +5100,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4920,7 +5113,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4946,7 +5139,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +5151,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4971,7 +5164,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4995,7 +5188,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5200,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5213,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -5055,7 +5248,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5260,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5273,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -5109,7 +5302,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5314,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5327,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -5167,7 +5360,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5372,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5385,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -5211,7 +5404,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5416,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5429,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -5256,7 +5449,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5268,7 +5461,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5281,7 +5474,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -5303,7 +5496,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5508,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5521,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -5366,7 +5559,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5378,7 +5571,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5391,7 +5584,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -5450,7 +5643,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5462,7 +5655,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5475,7 +5668,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5581,7 +5774,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5593,7 +5786,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5606,7 +5799,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -5640,7 +5833,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5652,7 +5845,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5665,7 +5858,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5685,7 +5878,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5890,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5903,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5729,7 +5922,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +5934,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +5947,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -5775,7 +5968,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5787,7 +5980,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5800,7 +5993,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5828,7 +6021,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +6033,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +6046,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5873,7 +6066,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +6078,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +6091,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5919,7 +6112,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5931,7 +6124,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5944,7 +6137,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5973,7 +6166,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6178,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6191,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -6034,7 +6227,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6239,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6252,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -6092,7 +6285,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6297,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6310,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -6139,7 +6332,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6151,7 +6344,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6164,7 +6357,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -6269,7 +6462,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6281,7 +6474,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6294,7 +6487,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -6316,7 +6509,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6328,7 +6521,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6341,7 +6534,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -6374,7 +6567,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6386,7 +6579,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6399,7 +6592,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -6421,7 +6614,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6433,7 +6626,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6446,7 +6639,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -6482,7 +6675,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6494,7 +6687,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6507,7 +6700,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6540,7 +6733,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6745,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6758,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6582,7 +6775,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6787,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6800,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6657,7 +6850,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6862,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6875,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6715,7 +6908,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6727,7 +6920,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6740,7 +6933,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -6753,7 +6946,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6765,7 +6958,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6778,7 +6971,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -6797,7 +6990,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +7002,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +7015,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 type BuildCreate struct {
@@ -6834,7 +7027,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6846,7 +7039,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6859,7 +7052,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6881,7 +7074,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6893,7 +7086,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6906,7 +7099,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6947,7 +7140,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +7152,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +7165,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -7001,7 +7194,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7013,7 +7206,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7026,7 +7219,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -7067,7 +7260,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7079,7 +7272,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7092,7 +7285,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -7119,7 +7312,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7131,7 +7324,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7144,7 +7337,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -7166,7 +7359,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7178,7 +7371,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7191,7 +7384,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7224,7 +7417,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7429,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7442,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7272,7 +7465,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7284,7 +7477,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7297,7 +7490,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7346,7 +7539,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7358,7 +7551,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7371,7 +7564,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7407,7 +7600,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7419,7 +7612,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7432,7 +7625,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7565,7 +7758,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7577,7 +7770,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7590,7 +7783,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7610,7 +7803,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7622,7 +7815,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7635,7 +7828,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7657,7 +7850,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7669,7 +7862,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7682,7 +7875,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7712,7 +7905,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7724,7 +7917,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7737,7 +7930,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7768,7 +7961,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +7973,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +7986,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7833,7 +8026,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +8038,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +8051,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7881,7 +8074,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7893,7 +8086,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7906,7 +8099,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7956,7 +8149,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7968,7 +8161,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7981,7 +8174,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -8009,7 +8202,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8021,7 +8214,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8034,7 +8227,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -8071,7 +8264,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8083,7 +8276,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8096,7 +8289,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *JobAssign) GetId() string {
@@ -8130,7 +8323,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8142,7 +8335,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8155,7 +8348,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8189,7 +8382,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8201,7 +8394,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8214,7 +8407,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8291,7 +8484,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8303,7 +8496,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8316,7 +8509,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8347,7 +8540,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8359,7 +8552,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8372,7 +8565,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8420,7 +8613,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8432,7 +8625,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8445,7 +8638,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -8501,7 +8694,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8513,7 +8706,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8526,7 +8719,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8545,7 +8738,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8557,7 +8750,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8570,7 +8763,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8592,7 +8785,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8604,7 +8797,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8617,7 +8810,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8651,7 +8844,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8663,7 +8856,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8676,7 +8869,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8699,7 +8892,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8711,7 +8904,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8724,7 +8917,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8765,7 +8958,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +8970,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +8983,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8820,7 +9013,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8832,7 +9025,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8845,7 +9038,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8887,7 +9080,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8899,7 +9092,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8912,7 +9105,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8939,7 +9132,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8951,7 +9144,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8964,7 +9157,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8985,7 +9178,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9190,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9203,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -9037,7 +9230,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9242,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9255,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -9094,7 +9287,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9106,7 +9299,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9119,7 +9312,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -9176,7 +9369,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9188,7 +9381,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9201,7 +9394,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9236,7 +9429,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9248,7 +9441,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9261,7 +9454,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9290,7 +9483,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9302,7 +9495,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9315,7 +9508,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9355,7 +9548,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9367,7 +9560,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9380,7 +9573,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9434,7 +9627,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9446,7 +9639,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9459,7 +9652,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9478,7 +9671,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9490,7 +9683,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9503,7 +9696,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -9522,7 +9715,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9534,7 +9727,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9547,7 +9740,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9567,7 +9760,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9579,7 +9772,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9592,7 +9785,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9612,7 +9805,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9624,7 +9817,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9637,7 +9830,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9656,7 +9849,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9668,7 +9861,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9681,7 +9874,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9702,7 +9895,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9714,7 +9907,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9727,7 +9920,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9755,7 +9948,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9767,7 +9960,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9780,7 +9973,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9811,7 +10004,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9823,7 +10016,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9836,7 +10029,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9881,7 +10074,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9893,7 +10086,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9906,7 +10099,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9955,7 +10148,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9967,7 +10160,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9980,7 +10173,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -10013,7 +10206,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10025,7 +10218,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10038,7 +10231,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *PostReport) GetProject() string {
@@ -10100,7 +10293,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10112,7 +10305,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10125,7 +10318,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -10146,7 +10339,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10158,7 +10351,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10171,7 +10364,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10198,7 +10391,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10403,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10416,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10243,7 +10436,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10255,7 +10448,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10268,7 +10461,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10292,7 +10485,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10304,7 +10497,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10317,7 +10510,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10370,7 +10563,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10382,7 +10575,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10395,7 +10588,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10455,7 +10648,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10467,7 +10660,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10480,7 +10673,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -10535,7 +10728,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10547,7 +10740,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10560,7 +10753,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10580,7 +10773,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10592,7 +10785,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10605,7 +10798,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10632,7 +10825,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10644,7 +10837,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10657,7 +10850,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10679,7 +10872,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10691,7 +10884,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10704,7 +10897,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10731,7 +10924,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10743,7 +10936,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10756,7 +10949,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10776,7 +10969,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10788,7 +10981,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10801,7 +10994,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10823,7 +11016,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10835,7 +11028,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10848,7 +11041,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10879,7 +11072,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10891,7 +11084,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10904,7 +11097,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10945,7 +11138,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11150,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11163,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10993,7 +11186,7 @@ type PatchStart struct {
 
 func (x *PatchStart) Reset() {
 	*x = PatchStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11005,7 +11198,7 @@ func (x *PatchStart) String() string {
 func (*PatchStart) ProtoMessage() {}
 
 func (x *PatchStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11018,7 +11211,7 @@ func (x *PatchStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
 func (*PatchStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PatchStart) GetId() string {
@@ -11058,7 +11251,7 @@ type PatchCancel struct {
 
 func (x *PatchCancel) Reset() {
 	*x = PatchCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11070,7 +11263,7 @@ func (x *PatchCancel) String() string {
 func (*PatchCancel) ProtoMessage() {}
 
 func (x *PatchCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11083,7 +11276,7 @@ func (x *PatchCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
 func (*PatchCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 // PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
@@ -11097,7 +11290,7 @@ type PatchAdvance struct {
 
 func (x *PatchAdvance) Reset() {
 	*x = PatchAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11109,7 +11302,7 @@ func (x *PatchAdvance) String() string {
 func (*PatchAdvance) ProtoMessage() {}
 
 func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11122,7 +11315,7 @@ func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
 func (*PatchAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
@@ -11152,7 +11345,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11164,7 +11357,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11177,7 +11370,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11241,7 +11434,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11253,7 +11446,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11266,7 +11459,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11293,7 +11486,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11305,7 +11498,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11318,7 +11511,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11338,7 +11531,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11350,7 +11543,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11363,7 +11556,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11383,7 +11576,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11395,7 +11588,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11408,7 +11601,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11428,7 +11621,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11440,7 +11633,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11453,7 +11646,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11473,7 +11666,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11485,7 +11678,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11498,7 +11691,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11520,7 +11713,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11532,7 +11725,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11545,7 +11738,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11573,7 +11766,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11585,7 +11778,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11598,7 +11791,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -11629,7 +11822,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +11834,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +11847,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11688,7 +11881,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11700,7 +11893,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11713,7 +11906,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11733,7 +11926,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11745,7 +11938,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11758,7 +11951,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11784,7 +11977,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11796,7 +11989,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11809,7 +12002,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11840,6 +12033,112 @@ func (x *CopiesAdvance) GetLost() []string {
 	return nil
 }
 
+// Others says which other clusters of the same origin use the bucket.
+type BucketReport_Others struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Successor     *bucketpb.Successor    `protobuf:"bytes,1,opt,name=successor,proto3" json:"successor,omitempty"`
+	OriginalRuns  bool                   `protobuf:"varint,2,opt,name=original_runs,json=originalRuns,proto3" json:"original_runs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketReport_Others) Reset() {
+	*x = BucketReport_Others{}
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketReport_Others) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketReport_Others) ProtoMessage() {}
+
+func (x *BucketReport_Others) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketReport_Others.ProtoReflect.Descriptor instead.
+func (*BucketReport_Others) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *BucketReport_Others) GetSuccessor() *bucketpb.Successor {
+	if x != nil {
+		return x.Successor
+	}
+	return nil
+}
+
+func (x *BucketReport_Others) GetOriginalRuns() bool {
+	if x != nil {
+		return x.OriginalRuns
+	}
+	return false
+}
+
+// Finding replaces what was recorded for a checkpoint.
+type CheckpointsAudit_Finding struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	CheckpointId  string                  `protobuf:"bytes,1,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	Missing       []*checkpointpb.Missing `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointsAudit_Finding) Reset() {
+	*x = CheckpointsAudit_Finding{}
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointsAudit_Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointsAudit_Finding) ProtoMessage() {}
+
+func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointsAudit_Finding.ProtoReflect.Descriptor instead.
+func (*CheckpointsAudit_Finding) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11, 0}
+}
+
+func (x *CheckpointsAudit_Finding) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+func (x *CheckpointsAudit_Finding) GetMissing() []*checkpointpb.Missing {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 type DeploymentsSleep_Deployment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -11850,7 +12149,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11862,7 +12161,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11875,7 +12174,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -11903,7 +12202,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11915,7 +12214,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11928,7 +12227,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11959,7 +12258,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa4Q\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc0R\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -12099,7 +12398,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x14machine_settings_set\x18\x84\x02 \x01(\v2$.waypoint.command.MachineSettingsSetH\x00R\x12machineSettingsSet\x12L\n" +
 	"\x0fmanifest_report\x18\x80\x05 \x01(\v2 .waypoint.command.ManifestReportH\x00R\x0emanifestReport\x12@\n" +
 	"\vrestore_end\x18\x81\x05 \x01(\v2\x1c.waypoint.command.RestoreEndH\x00R\n" +
-	"restoreEnd\x12O\n" +
+	"restoreEnd\x12F\n" +
+	"\rbucket_report\x18\x84\a \x01(\v2\x1e.waypoint.command.BucketReportH\x00R\fbucketReport\x12R\n" +
+	"\x11checkpoints_audit\x18\x85\a \x01(\v2\".waypoint.command.CheckpointsAuditH\x00R\x10checkpointsAudit\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
@@ -12153,10 +12454,30 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0eRestoreTestSet\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
-	"\x03off\x18\x03 \x01(\bR\x03off\"y\n" +
+	"\x03off\x18\x03 \x01(\bR\x03off\"\xe6\x01\n" +
 	"\tBucketSet\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\x125\n" +
-	"\bschedule\x18\x02 \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\"\x9f\x02\n" +
+	"\bschedule\x18\x02 \x01(\v2\x19.waypoint.bucket.ScheduleR\bschedule\x12-\n" +
+	"\x12replaced_recipient\x18\x03 \x01(\tR\x11replacedRecipient\x12\x1d\n" +
+	"\n" +
+	"start_over\x18\x04 \x01(\bR\tstartOver\x12\x1d\n" +
+	"\n" +
+	"clear_mark\x18\x05 \x01(\bR\tclearMark\"\xc3\x02\n" +
+	"\fBucketReport\x12\x16\n" +
+	"\x06folder\x18\x01 \x01(\tR\x06folder\x12)\n" +
+	"\x10downloaded_bytes\x18\x02 \x01(\x04R\x0fdownloadedBytes\x12,\n" +
+	"\x05audit\x18\x03 \x01(\v2\x16.waypoint.bucket.AuditR\x05audit\x12\x1a\n" +
+	"\bendpoint\x18\x04 \x01(\tR\bendpoint\x12=\n" +
+	"\x06others\x18\x05 \x01(\v2%.waypoint.command.BucketReport.OthersR\x06others\x1ag\n" +
+	"\x06Others\x128\n" +
+	"\tsuccessor\x18\x01 \x01(\v2\x1a.waypoint.bucket.SuccessorR\tsuccessor\x12#\n" +
+	"\roriginal_runs\x18\x02 \x01(\bR\foriginalRuns\"\xde\x01\n" +
+	"\x10CheckpointsAudit\x12F\n" +
+	"\bfindings\x18\x01 \x03(\v2*.waypoint.command.CheckpointsAudit.FindingR\bfindings\x12\x1a\n" +
+	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x1af\n" +
+	"\aFinding\x12#\n" +
+	"\rcheckpoint_id\x18\x01 \x01(\tR\fcheckpointId\x126\n" +
+	"\amissing\x18\x02 \x03(\v2\x1c.waypoint.checkpoint.MissingR\amissing\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x1a\n" +
@@ -12819,7 +13140,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 165)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 169)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12832,591 +13153,605 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*ImagesConfigure)(nil),                 // 8: waypoint.command.ImagesConfigure
 	(*RestoreTestSet)(nil),                  // 9: waypoint.command.RestoreTestSet
 	(*BucketSet)(nil),                       // 10: waypoint.command.BucketSet
-	(*Result)(nil),                          // 11: waypoint.command.Result
-	(*Rows)(nil),                            // 12: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 13: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 14: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 15: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 16: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 17: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 18: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 19: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 20: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 21: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 22: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 23: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 24: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 25: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 26: waypoint.command.Authority
-	(*CA)(nil),                              // 27: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 28: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 29: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 30: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 31: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 32: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 33: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 34: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 35: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 36: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 37: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 38: waypoint.command.Restore
-	(*Noop)(nil),                            // 39: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 40: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 41: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 42: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 43: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 44: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 45: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 46: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 47: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 48: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 49: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 50: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 51: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 52: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 53: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 54: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 55: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 56: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 57: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 58: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 59: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 60: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 61: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 62: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 63: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 64: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 65: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 66: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 67: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 68: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 69: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 70: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 71: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 72: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 73: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 74: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 75: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 76: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 77: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 78: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 79: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 80: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 81: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 82: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 83: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 84: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 85: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 86: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 87: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 88: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 89: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 90: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 91: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 92: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 93: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 94: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 95: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 96: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 97: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 98: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 99: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 100: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 101: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 102: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 103: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 104: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 105: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 106: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 107: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 108: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 109: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 110: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 111: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 112: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 113: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 114: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 115: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 116: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 117: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 118: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 119: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 120: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 121: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 122: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 123: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 124: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 125: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 126: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 127: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 128: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 129: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 130: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 131: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 132: waypoint.command.LockExpire
-	(*Request)(nil),                         // 133: waypoint.command.Request
-	(*Meta)(nil),                            // 134: waypoint.command.Meta
-	(*Counters)(nil),                        // 135: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 136: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 137: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 138: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 139: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 140: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 141: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 142: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 143: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 144: waypoint.command.MachineResume
-	(*PatchStart)(nil),                      // 145: waypoint.command.PatchStart
-	(*PatchCancel)(nil),                     // 146: waypoint.command.PatchCancel
-	(*PatchAdvance)(nil),                    // 147: waypoint.command.PatchAdvance
-	(*MachineProgress)(nil),                 // 148: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 149: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 150: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 151: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 152: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 153: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 154: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 155: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 156: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 157: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 158: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 159: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 160: waypoint.command.CopiesAdvance
-	nil,                                     // 161: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 162: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 163: waypoint.command.RestartGrant.Instance
-	nil,                                     // 164: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 165: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 166: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 167: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 168: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 169: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 170: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 171: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 172: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 173: waypoint.bucket.Schedule
-	(*errpb.Error)(nil),                     // 174: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 175: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 176: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 177: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 178: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 179: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 180: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 181: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 182: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 183: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 184: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 185: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 186: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 187: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 188: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 189: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 190: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 191: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 192: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 193: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 194: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 195: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 196: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 197: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 198: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 199: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 200: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 201: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 202: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 203: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 204: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 205: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 206: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 207: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 208: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 209: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 210: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 211: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 212: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 213: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 214: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 215: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 216: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 217: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 218: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 219: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 220: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 221: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 222: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 223: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 224: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 225: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 226: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 227: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 228: waypoint.job.Stage
-	(jobpb.State)(0),                        // 229: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 230: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 231: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 232: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 233: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 234: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 235: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 236: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 237: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 238: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 239: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 240: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 241: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 242: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 243: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 244: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 245: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 246: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 247: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 248: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 249: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 250: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 251: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 252: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 253: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 254: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 255: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 256: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 257: waypoint.copies.Round
+	(*BucketReport)(nil),                    // 11: waypoint.command.BucketReport
+	(*CheckpointsAudit)(nil),                // 12: waypoint.command.CheckpointsAudit
+	(*Result)(nil),                          // 13: waypoint.command.Result
+	(*Rows)(nil),                            // 14: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 15: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 16: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 17: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 18: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 19: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 20: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 21: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 22: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 23: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 24: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 25: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 26: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 27: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 28: waypoint.command.Authority
+	(*CA)(nil),                              // 29: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 30: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 31: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 32: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 33: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 34: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 35: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 36: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 37: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 38: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 39: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 40: waypoint.command.Restore
+	(*Noop)(nil),                            // 41: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 42: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 43: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 44: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 45: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 46: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 47: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 48: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 49: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 50: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 51: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 52: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 53: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 54: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 55: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 56: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 57: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 58: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 59: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 60: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 61: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 62: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 63: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 64: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 65: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 66: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 67: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 68: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 69: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 70: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 71: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 72: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 73: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 74: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 75: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 76: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 77: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 78: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 79: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 80: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 81: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 82: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 83: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 84: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 85: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 86: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 87: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 88: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 89: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 90: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 91: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 92: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 93: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 94: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 95: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 96: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 97: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 98: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 99: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 100: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 101: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 102: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 103: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 104: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 105: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 106: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 107: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 108: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 109: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 110: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 111: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 112: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 113: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 114: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 115: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 116: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 117: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 118: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 119: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 120: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 121: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 122: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 123: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 124: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 125: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 126: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 127: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 128: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 129: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 130: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 131: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 132: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 133: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 134: waypoint.command.LockExpire
+	(*Request)(nil),                         // 135: waypoint.command.Request
+	(*Meta)(nil),                            // 136: waypoint.command.Meta
+	(*Counters)(nil),                        // 137: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 138: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 139: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 140: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 141: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 142: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 143: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 144: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 145: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 146: waypoint.command.MachineResume
+	(*PatchStart)(nil),                      // 147: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 148: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 149: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 150: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 151: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 152: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 153: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 154: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 155: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 156: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 157: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 158: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 159: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 160: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 161: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 162: waypoint.command.CopiesAdvance
+	(*BucketReport_Others)(nil),             // 163: waypoint.command.BucketReport.Others
+	(*CheckpointsAudit_Finding)(nil),        // 164: waypoint.command.CheckpointsAudit.Finding
+	nil,                                     // 165: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 166: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 167: waypoint.command.RestartGrant.Instance
+	nil,                                     // 168: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 169: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 170: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 171: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 172: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 173: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 174: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 175: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 176: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 177: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 178: waypoint.bucket.Audit
+	(*errpb.Error)(nil),                     // 179: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 180: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 181: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 182: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 183: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 184: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 185: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 186: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 187: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 188: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 189: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 190: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 191: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 192: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 193: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 194: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 195: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 196: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 197: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 198: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 199: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 200: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 201: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 202: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 203: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 204: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 205: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 206: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 207: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 208: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 209: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 210: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 211: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 212: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 213: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 214: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 215: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 216: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 217: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 218: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 219: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 220: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 221: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 222: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 223: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 224: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 225: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 226: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 227: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 228: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 229: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 230: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 231: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 232: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 233: waypoint.job.Stage
+	(jobpb.State)(0),                        // 234: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 235: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 236: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 237: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 238: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 239: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 240: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 241: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 242: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 243: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 244: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 245: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 246: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 247: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 248: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 249: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 250: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 251: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 252: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 253: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 254: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 255: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 256: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 257: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 258: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 259: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 260: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 261: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 262: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 263: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 264: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	25,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	39,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	40,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	41,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	42,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	43,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	44,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	45,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	35,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	38,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	34,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	31,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	32,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	28,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	29,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	46,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	47,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	50,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	48,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	49,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	51,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	55,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	56,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	52,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	53,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	68,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	69,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	70,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	72,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	73,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	74,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	57,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	58,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	59,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	60,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	61,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	62,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	63,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	65,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	66,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	67,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	75,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	76,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	77,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	78,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	79,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	82,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	83,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	80,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	81,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	86,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	87,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	84,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	85,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	88,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	89,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	90,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	91,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	92,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	93,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	94,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	95,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	96,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	97,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	98,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	99,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	100, // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	101, // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	102, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	117, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	118, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	119, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	120, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	19,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	21,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	24,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	22,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	23,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	129, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	130, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	131, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	132, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	13,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	14,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	16,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	17,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	18,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	15,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	104, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	105, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	106, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	107, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	108, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	103, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	112, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	113, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	114, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	115, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	116, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	121, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	122, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	123, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	124, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	125, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	126, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	127, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	128, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	138, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	36,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	37,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	139, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	140, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	142, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	143, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	144, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	148, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	145, // 117: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
-	146, // 118: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
-	147, // 119: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
-	149, // 120: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	150, // 121: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	151, // 122: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	152, // 123: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	153, // 124: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	154, // 125: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	155, // 126: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	159, // 127: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	160, // 128: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	158, // 129: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	157, // 130: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	156, // 131: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 132: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	54,  // 133: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 134: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 135: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 136: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 137: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 138: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 139: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 140: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	141, // 141: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	109, // 142: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	110, // 143: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	166, // 144: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	167, // 145: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	168, // 146: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	169, // 147: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	170, // 148: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	171, // 149: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	172, // 150: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	173, // 151: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	174, // 152: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	12,  // 153: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	175, // 154: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	176, // 155: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	177, // 156: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	178, // 157: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	179, // 158: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	180, // 159: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	181, // 160: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	182, // 161: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	183, // 162: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	184, // 163: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	185, // 164: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	186, // 165: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	187, // 166: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	188, // 167: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	189, // 168: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	190, // 169: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	191, // 170: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	192, // 171: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	193, // 172: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	194, // 173: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	166, // 174: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	195, // 175: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	176, // 176: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	176, // 177: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	166, // 178: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	166, // 179: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	196, // 180: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	166, // 181: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	20,  // 182: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	197, // 183: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	198, // 184: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	199, // 185: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	200, // 186: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	201, // 187: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	202, // 188: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	30,  // 189: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	176, // 190: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	27,  // 191: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	27,  // 192: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	27,  // 193: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	27,  // 194: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	203, // 195: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 196: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	27,  // 197: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	33,  // 198: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	202, // 199: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	203, // 200: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	177, // 201: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	186, // 202: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	185, // 203: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	204, // 204: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	205, // 205: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	135, // 206: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	180, // 207: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	181, // 208: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	206, // 209: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	202, // 210: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	176, // 211: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	176, // 212: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	161, // 213: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	202, // 214: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	207, // 215: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	207, // 216: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	208, // 217: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	209, // 218: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	210, // 219: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	211, // 220: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	212, // 221: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	213, // 222: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	214, // 223: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	215, // 224: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	215, // 225: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	64,  // 226: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	216, // 227: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	204, // 228: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	179, // 229: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	166, // 230: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	217, // 231: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	204, // 232: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	210, // 233: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	218, // 234: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	71,  // 235: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	219, // 236: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	180, // 237: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	166, // 238: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	181, // 239: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	182, // 240: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	176, // 241: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	166, // 242: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	166, // 243: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	166, // 244: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	183, // 245: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	166, // 246: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	220, // 247: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	221, // 248: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	222, // 249: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	162, // 250: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	163, // 251: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	223, // 252: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	203, // 253: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	224, // 254: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	225, // 255: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	166, // 256: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	226, // 257: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	227, // 258: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	166, // 259: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	228, // 260: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	166, // 261: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	229, // 262: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	230, // 263: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	166, // 264: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	231, // 265: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	196, // 266: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	185, // 267: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	196, // 268: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	166, // 269: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	185, // 270: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	196, // 271: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	196, // 272: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	166, // 273: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	232, // 274: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	196, // 275: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	231, // 276: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	233, // 277: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	111, // 278: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	196, // 279: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	203, // 280: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	203, // 281: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	196, // 282: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	196, // 283: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	234, // 284: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	235, // 285: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	186, // 286: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	205, // 287: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	236, // 288: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	189, // 289: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	237, // 290: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	238, // 291: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	203, // 292: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	203, // 293: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	203, // 294: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	203, // 295: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	203, // 296: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	203, // 297: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	239, // 298: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	240, // 299: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	11,  // 300: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	203, // 301: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	196, // 302: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	203, // 303: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	203, // 304: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	137, // 305: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	241, // 306: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	191, // 307: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	176, // 308: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	242, // 309: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	243, // 310: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	164, // 311: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	244, // 312: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	203, // 313: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	193, // 314: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	245, // 315: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	246, // 316: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	247, // 317: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	248, // 318: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	249, // 319: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	250, // 320: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	251, // 321: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	252, // 322: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	166, // 323: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	253, // 324: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	166, // 325: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	254, // 326: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	165, // 327: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	255, // 328: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	256, // 329: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	257, // 330: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	331, // [331:331] is the sub-list for method output_type
-	331, // [331:331] is the sub-list for method input_type
-	331, // [331:331] is the sub-list for extension type_name
-	331, // [331:331] is the sub-list for extension extendee
-	0,   // [0:331] is the sub-list for field type_name
+	27,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	41,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	42,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	43,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	44,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	45,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	46,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	47,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	37,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	40,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	36,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	33,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	34,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	30,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	31,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	48,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	49,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	52,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	50,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	51,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	53,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	57,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	58,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	54,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	55,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	70,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	71,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	72,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	74,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	75,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	76,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	59,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	60,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	61,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	62,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	63,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	64,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	65,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	67,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	68,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	69,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	77,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	78,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	79,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	80,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	81,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	84,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	85,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	82,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	83,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	88,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	89,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	86,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	87,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	90,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	91,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	92,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	93,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	94,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	95,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	96,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	97,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	98,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	99,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	100, // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	101, // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	102, // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	103, // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	104, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	119, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	120, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	121, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	122, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	21,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	23,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	26,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	24,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	25,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	131, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	132, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	133, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	134, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	15,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	16,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	18,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	19,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	20,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	17,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	106, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	107, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	108, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	109, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	110, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	105, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	114, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	115, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	116, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	117, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	118, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	123, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	124, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	125, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	126, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	127, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	128, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	129, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	130, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	140, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	38,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	39,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	11,  // 111: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
+	12,  // 112: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
+	141, // 113: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	142, // 114: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	144, // 115: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	145, // 116: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	146, // 117: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	150, // 118: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	147, // 119: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	148, // 120: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	149, // 121: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	151, // 122: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	152, // 123: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	153, // 124: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	154, // 125: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	155, // 126: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	156, // 127: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	157, // 128: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	161, // 129: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	162, // 130: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	160, // 131: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	159, // 132: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	158, // 133: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 134: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	56,  // 135: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 136: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 137: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 138: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 139: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 140: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 141: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 142: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	143, // 143: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	111, // 144: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	112, // 145: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	170, // 146: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	171, // 147: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	172, // 148: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	173, // 149: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	174, // 150: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	175, // 151: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	176, // 152: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	177, // 153: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	178, // 154: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	163, // 155: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
+	164, // 156: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
+	179, // 157: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	14,  // 158: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	180, // 159: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	181, // 160: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	182, // 161: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	183, // 162: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	184, // 163: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	185, // 164: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	186, // 165: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	187, // 166: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	188, // 167: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	189, // 168: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	190, // 169: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	191, // 170: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	192, // 171: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	193, // 172: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	194, // 173: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	195, // 174: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	196, // 175: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	197, // 176: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	198, // 177: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	199, // 178: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	170, // 179: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	200, // 180: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	181, // 181: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	181, // 182: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	170, // 183: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	170, // 184: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	201, // 185: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	170, // 186: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	22,  // 187: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	202, // 188: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	203, // 189: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	204, // 190: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	205, // 191: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	206, // 192: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	207, // 193: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	32,  // 194: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	181, // 195: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	29,  // 196: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	29,  // 197: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	29,  // 198: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	29,  // 199: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	208, // 200: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 201: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	29,  // 202: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	35,  // 203: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	207, // 204: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	208, // 205: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	182, // 206: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	191, // 207: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	190, // 208: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	209, // 209: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	210, // 210: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	137, // 211: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	185, // 212: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	186, // 213: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	211, // 214: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	207, // 215: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	181, // 216: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	181, // 217: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	165, // 218: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	207, // 219: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	212, // 220: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	212, // 221: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	213, // 222: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	214, // 223: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	215, // 224: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	216, // 225: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	217, // 226: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	218, // 227: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	219, // 228: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	220, // 229: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	220, // 230: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	66,  // 231: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	221, // 232: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	209, // 233: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	184, // 234: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	170, // 235: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	222, // 236: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	209, // 237: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	215, // 238: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	223, // 239: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	73,  // 240: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	224, // 241: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	185, // 242: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	170, // 243: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	186, // 244: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	187, // 245: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	181, // 246: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	170, // 247: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	170, // 248: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	170, // 249: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	188, // 250: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	170, // 251: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	225, // 252: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	226, // 253: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	227, // 254: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	166, // 255: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	167, // 256: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	228, // 257: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	208, // 258: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	229, // 259: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	230, // 260: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	170, // 261: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	231, // 262: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	232, // 263: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	170, // 264: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	233, // 265: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	170, // 266: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	234, // 267: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	235, // 268: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	170, // 269: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	236, // 270: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	201, // 271: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	190, // 272: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	201, // 273: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	170, // 274: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	190, // 275: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	201, // 276: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	201, // 277: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	170, // 278: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	237, // 279: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	201, // 280: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	236, // 281: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	238, // 282: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	113, // 283: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	201, // 284: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	208, // 285: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	208, // 286: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	201, // 287: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	201, // 288: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	239, // 289: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	240, // 290: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	191, // 291: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	210, // 292: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	241, // 293: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	194, // 294: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	242, // 295: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	243, // 296: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	208, // 297: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	208, // 298: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	208, // 299: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	208, // 300: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	208, // 301: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	208, // 302: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	244, // 303: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	245, // 304: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	13,  // 305: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	208, // 306: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	201, // 307: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	208, // 308: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	208, // 309: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	139, // 310: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	246, // 311: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	196, // 312: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	181, // 313: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	247, // 314: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	248, // 315: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	168, // 316: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	249, // 317: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	208, // 318: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	198, // 319: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	250, // 320: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	251, // 321: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	252, // 322: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	253, // 323: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	254, // 324: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	255, // 325: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	256, // 326: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	257, // 327: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	170, // 328: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	258, // 329: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	170, // 330: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	259, // 331: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	169, // 332: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	260, // 333: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	261, // 334: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	262, // 335: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	263, // 336: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	264, // 337: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	338, // [338:338] is the sub-list for method output_type
+	338, // [338:338] is the sub-list for method input_type
+	338, // [338:338] is the sub-list for extension type_name
+	338, // [338:338] is the sub-list for extension extendee
+	0,   // [0:338] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -13535,6 +13870,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_MachineSettingsSet)(nil),
 		(*Command_ManifestReport)(nil),
 		(*Command_RestoreEnd)(nil),
+		(*Command_BucketReport)(nil),
+		(*Command_CheckpointsAudit)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
 		(*Command_MachineReport)(nil),
@@ -13569,21 +13906,21 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[50].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[62].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[52].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[64].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[115].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[117].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   165,
+			NumMessages:   169,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1048,7 +1048,9 @@ type Backups struct {
 	// first_at is when the first backup to the cluster's bucket ended. Since node version 6, as is the next.
 	FirstAt *timestamppb.Timestamp `protobuf:"bytes,590,opt,name=first_at,json=firstAt,proto3" json:"first_at,omitempty"`
 	// local_until is when the backups moved to the cluster's bucket. The members' machines keep the earlier ones.
-	LocalUntil    *timestamppb.Timestamp `protobuf:"bytes,591,opt,name=local_until,json=localUntil,proto3" json:"local_until,omitempty"`
+	LocalUntil *timestamppb.Timestamp `protobuf:"bytes,591,opt,name=local_until,json=localUntil,proto3" json:"local_until,omitempty"`
+	// earlier has the database's former repositories in the cluster's bucket, oldest first. Since node version 7.
+	Earlier       []*Archive `protobuf:"bytes,900,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1142,6 +1144,13 @@ func (x *Backups) GetFirstAt() *timestamppb.Timestamp {
 func (x *Backups) GetLocalUntil() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LocalUntil
+	}
+	return nil
+}
+
+func (x *Backups) GetEarlier() []*Archive {
+	if x != nil {
+		return x.Earlier
 	}
 	return nil
 }
@@ -2441,7 +2450,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\bpassword\x18\x03 \x01(\tR\bpassword\x12%\n" +
 	"\x0eadmin_password\x18\x04 \x01(\tR\radminPassword\x121\n" +
 	"\x14replication_password\x18\x05 \x01(\tR\x13replicationPassword\x12,\n" +
-	"\x05store\x18\x06 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x8b\x03\n" +
+	"\x05store\x18\x06 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\xc2\x03\n" +
 	"\aBackups\x12/\n" +
 	"\x06status\x18\x01 \x01(\v2\x17.waypoint.backup.StatusR\x06status\x123\n" +
 	"\afull_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06fullAt\x12\x1a\n" +
@@ -2452,7 +2461,8 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x0etests_answered\x18\a \x01(\x04R\rtestsAnswered\x126\n" +
 	"\bfirst_at\x18\xce\x04 \x01(\v2\x1a.google.protobuf.TimestampR\afirstAt\x12<\n" +
 	"\vlocal_until\x18\xcf\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"localUntil\"\xc9\x02\n" +
+	"localUntil\x125\n" +
+	"\aearlier\x18\x84\a \x03(\v2\x1a.waypoint.database.ArchiveR\aearlier\"\xc9\x02\n" +
 	"\fMemberStatus\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.waypoint.database.MemberR\x06member\x12+\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x17.waypoint.database.RoleR\x04role\x12\x14\n" +
@@ -2648,46 +2658,47 @@ var file_api_databasepb_database_proto_depIdxs = []int32{
 	36, // 24: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
 	36, // 25: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
 	36, // 26: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
-	7,  // 27: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
-	1,  // 28: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
-	2,  // 29: waypoint.database.Status.database:type_name -> waypoint.database.Database
-	12, // 30: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	35, // 31: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
-	13, // 32: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	40, // 33: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	35, // 34: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 35: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 36: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	10, // 37: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 38: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	40, // 39: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	40, // 40: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	24, // 41: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	10, // 42: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	11, // 43: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	14, // 44: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	16, // 45: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	18, // 46: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	20, // 47: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	22, // 48: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	25, // 49: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	27, // 50: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	29, // 51: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	31, // 52: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	15, // 53: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	17, // 54: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	19, // 55: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	21, // 56: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	23, // 57: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	26, // 58: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	28, // 59: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	30, // 60: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	32, // 61: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	53, // [53:62] is the sub-list for method output_type
-	44, // [44:53] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	9,  // 27: waypoint.database.Backups.earlier:type_name -> waypoint.database.Archive
+	7,  // 28: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
+	1,  // 29: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
+	2,  // 30: waypoint.database.Status.database:type_name -> waypoint.database.Database
+	12, // 31: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
+	35, // 32: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	13, // 33: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
+	40, // 34: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	35, // 35: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 36: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 37: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	10, // 38: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 39: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	40, // 40: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	40, // 41: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	24, // 42: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	10, // 43: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	11, // 44: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	14, // 45: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	16, // 46: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	18, // 47: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	20, // 48: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	22, // 49: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	25, // 50: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	27, // 51: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	29, // 52: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	31, // 53: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	15, // 54: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	17, // 55: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	19, // 56: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	21, // 57: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	23, // 58: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	26, // 59: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	28, // 60: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	30, // 61: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	32, // 62: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	54, // [54:63] is the sub-list for method output_type
+	45, // [45:54] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }

@@ -23,6 +23,7 @@ func (x *Database) Archives() []*Archive {
 	if until := x.GetBackups().GetLocalUntil(); until != nil {
 		list = append(list, &Archive{DatabaseId: x.GetId(), Until: until})
 	}
+	list = append(list, x.GetBackups().GetEarlier()...)
 	current := &Archive{DatabaseId: x.GetId()}
 	if x.GetSpec().Location() != "" {
 		current.Store = x.GetSpec().GetStore()

@@ -52,7 +52,9 @@ type Backup struct {
 	Notes []string `protobuf:"bytes,13,rep,name=notes,proto3" json:"notes,omitempty"`
 	JobId string   `protobuf:"bytes,14,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// target is what the following restore has changed, as in PlanRequest. It is empty for the whole workspace.
-	Target        string `protobuf:"bytes,15,opt,name=target,proto3" json:"target,omitempty"`
+	Target string `protobuf:"bytes,15,opt,name=target,proto3" json:"target,omitempty"`
+	// gone is true if the bucket has lost objects of the backup.
+	Gone          bool `protobuf:"varint,16,opt,name=gone,proto3" json:"gone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +192,13 @@ func (x *Backup) GetTarget() string {
 		return x.Target
 	}
 	return ""
+}
+
+func (x *Backup) GetGone() bool {
+	if x != nil {
+		return x.Gone
+	}
+	return false
 }
 
 // Volume is a volume in a backup.
@@ -770,7 +779,7 @@ var File_api_historypb_history_proto protoreflect.FileDescriptor
 
 const file_api_historypb_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\x03\n" +
+	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12/\n" +
@@ -788,7 +797,8 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\bobstacle\x18\f \x01(\tR\bobstacle\x12\x14\n" +
 	"\x05notes\x18\r \x03(\tR\x05notes\x12\x15\n" +
 	"\x06job_id\x18\x0e \x01(\tR\x05jobId\x12\x16\n" +
-	"\x06target\x18\x0f \x01(\tR\x06target\"Q\n" +
+	"\x06target\x18\x0f \x01(\tR\x06target\x12\x12\n" +
+	"\x04gone\x18\x10 \x01(\bR\x04gone\"Q\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\aread_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06readAt\"\x88\x01\n" +

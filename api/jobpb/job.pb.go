@@ -1884,8 +1884,11 @@ type Job struct {
 	Interrupted       bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it has failed because its runner or a service was away, so another try may succeed
 	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"`         // the token that has submitted it is limited to workspaces; since node version 5
 	Confined          bool                   `protobuf:"varint,560,opt,name=confined,proto3" json:"confined,omitempty"`       // a token that is limited to projects or workspaces has caused it; since node version 6
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// tested_workspace is set in the fork of a rehearsal or a test, whose source decides who may see the job. Since node
+	// version 7.
+	TestedWorkspace string `protobuf:"bytes,900,opt,name=tested_workspace,json=testedWorkspace,proto3" json:"tested_workspace,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -2084,6 +2087,13 @@ func (x *Job) GetConfined() bool {
 		return x.Confined
 	}
 	return false
+}
+
+func (x *Job) GetTestedWorkspace() string {
+	if x != nil {
+		return x.TestedWorkspace
+	}
+	return ""
 }
 
 // Report is what an init job has found out about a project. Its lists have sentences, unless they say otherwise.
@@ -3134,7 +3144,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
-	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\x96\a\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xc2\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -3165,7 +3175,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
 	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\x12\x19\n" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\x12\x1b\n" +
-	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\"\xd4\x02\n" +
+	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\x12*\n" +
+	"\x10tested_workspace\x18\x84\a \x01(\tR\x0ftestedWorkspace\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +

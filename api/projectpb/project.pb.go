@@ -737,7 +737,9 @@ type Allowances struct {
 	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // sorted, such as "docker-socket"
 	// confines says that names also lists the allowances of confined jobs. Otherwise the project is older than node
 	// version 6, and has all of those.
-	Confines      bool `protobuf:"varint,2,opt,name=confines,proto3" json:"confines,omitempty"`
+	Confines bool `protobuf:"varint,2,opt,name=confines,proto3" json:"confines,omitempty"`
+	// limited has those that only some workspaces have, sorted by name. Since node version 7.
+	Limited       []*LimitedAllowance `protobuf:"bytes,3,rep,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -786,6 +788,67 @@ func (x *Allowances) GetConfines() bool {
 	return false
 }
 
+func (x *Allowances) GetLimited() []*LimitedAllowance {
+	if x != nil {
+		return x.Limited
+	}
+	return nil
+}
+
+// LimitedAllowance is an allowance for some workspaces.
+type LimitedAllowance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// workspaces has names, or the beginnings of names followed by "*".
+	Workspaces    []string `protobuf:"bytes,2,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitedAllowance) Reset() {
+	*x = LimitedAllowance{}
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitedAllowance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitedAllowance) ProtoMessage() {}
+
+func (x *LimitedAllowance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitedAllowance.ProtoReflect.Descriptor instead.
+func (*LimitedAllowance) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *LimitedAllowance) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LimitedAllowance) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
 // Variable is a value of a variable of the project file. Only runners get it, with a job.
 type Variable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -799,7 +862,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +874,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +887,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Variable) GetName() string {
@@ -871,7 +934,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +946,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +959,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *App) GetName() string {
@@ -955,7 +1018,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1030,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1043,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Predecessor) GetName() string {
@@ -1071,7 +1134,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1146,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1159,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -1124,7 +1187,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1199,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1212,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -1183,7 +1246,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1258,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1271,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -1274,7 +1337,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1349,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1362,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -1351,7 +1414,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1426,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1439,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1427,7 +1490,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1439,7 +1502,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1452,7 +1515,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Workspace) GetName() string {
@@ -1504,7 +1567,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1579,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1592,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Fork) GetProject() string {
@@ -1644,7 +1707,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1719,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1732,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1781,7 +1844,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1856,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1869,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1839,7 +1902,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1914,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1927,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1884,7 +1947,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1959,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1972,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1936,7 +1999,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2011,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2024,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1988,7 +2051,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2063,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2076,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -2040,7 +2103,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2115,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2128,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -2091,7 +2154,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2103,7 +2166,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2116,7 +2179,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -2135,7 +2198,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2210,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2223,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -2171,17 +2234,20 @@ func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
 }
 
 type AllowRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
-	Allow         []string               `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"` // names of allowances to add
-	Deny          []string               `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`   // names of allowances to take away
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Allow   []string               `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"` // names of allowances to add
+	Deny    []string               `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`   // names of allowances to take away
+	// These two concern only some workspaces. Servers before node version 7 ignore them.
+	AllowIn       []*LimitedAllowance `protobuf:"bytes,4,rep,name=allow_in,json=allowIn,proto3" json:"allow_in,omitempty"`
+	DenyIn        []*LimitedAllowance `protobuf:"bytes,5,rep,name=deny_in,json=denyIn,proto3" json:"deny_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2259,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2272,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -2230,6 +2296,20 @@ func (x *AllowRequest) GetDeny() []string {
 	return nil
 }
 
+func (x *AllowRequest) GetAllowIn() []*LimitedAllowance {
+	if x != nil {
+		return x.AllowIn
+	}
+	return nil
+}
+
+func (x *AllowRequest) GetDenyIn() []*LimitedAllowance {
+	if x != nil {
+		return x.DenyIn
+	}
+	return nil
+}
+
 type AllowResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Project *Project               `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
@@ -2241,7 +2321,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2333,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2346,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -2293,7 +2373,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2385,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2398,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -2343,7 +2423,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2435,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2448,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 type ListWorkspacesRequest struct {
@@ -2382,7 +2462,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2474,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2487,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2441,7 +2521,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2533,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2546,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2494,7 +2574,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2586,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2599,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2554,7 +2634,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2646,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2659,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2614,7 +2694,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2706,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2719,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2671,7 +2751,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2763,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2776,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2714,7 +2794,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2806,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2819,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2792,7 +2872,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2884,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2897,7 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{39}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
@@ -2896,11 +2976,17 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\">\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"|\n" +
 	"\n" +
 	"Allowances\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1a\n" +
-	"\bconfines\x18\x02 \x01(\bR\bconfines\"\x8d\x01\n" +
+	"\bconfines\x18\x02 \x01(\bR\bconfines\x12<\n" +
+	"\alimited\x18\x03 \x03(\v2\".waypoint.project.LimitedAllowanceR\alimited\"L\n" +
+	"\x10LimitedAllowance\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
+	"\n" +
+	"workspaces\x18\x02 \x03(\tB\x04\x80\xe1\x18@R\n" +
+	"workspaces\"\x8d\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +
@@ -3029,11 +3115,13 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x15DestroyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"Y\n" +
 	"\x16DestroyProjectResponse\x12?\n" +
-	"\vpredecessor\x18\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"^\n" +
+	"\vpredecessor\x18\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"\xe6\x01\n" +
 	"\fAllowRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1a\n" +
 	"\x05allow\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\x05allow\x12\x18\n" +
-	"\x04deny\x18\x03 \x03(\tB\x04\x80\xe1\x18\x10R\x04deny\"\x83\x01\n" +
+	"\x04deny\x18\x03 \x03(\tB\x04\x80\xe1\x18\x10R\x04deny\x12C\n" +
+	"\ballow_in\x18\x04 \x03(\v2\".waypoint.project.LimitedAllowanceB\x04\x80\xe1\x18\x10R\aallowIn\x12A\n" +
+	"\adeny_in\x18\x05 \x03(\v2\".waypoint.project.LimitedAllowanceB\x04\x80\xe1\x18\x10R\x06denyIn\"\x83\x01\n" +
 	"\rAllowResponse\x123\n" +
 	"\aproject\x18\x01 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x12=\n" +
 	"\texceeding\x18\x02 \x03(\v2\x1f.waypoint.deployment.DeploymentR\texceeding\"?\n" +
@@ -3119,7 +3207,7 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 }
 
 var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
 	(*Project)(nil),                 // 1: waypoint.project.Project
@@ -3130,138 +3218,142 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*StoredFiles)(nil),             // 6: waypoint.project.StoredFiles
 	(*Files)(nil),                   // 7: waypoint.project.Files
 	(*Allowances)(nil),              // 8: waypoint.project.Allowances
-	(*Variable)(nil),                // 9: waypoint.project.Variable
-	(*App)(nil),                     // 10: waypoint.project.App
-	(*Predecessor)(nil),             // 11: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 12: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 13: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 14: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 15: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 16: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 17: waypoint.project.Workspace
-	(*Fork)(nil),                    // 18: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 19: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 20: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 21: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 22: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 23: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 24: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 25: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 26: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 27: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 28: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 29: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 30: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 31: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 32: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 33: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 34: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 35: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 36: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 37: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 38: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 39: waypoint.project.ChangeSecretsResponse
-	nil,                             // 40: waypoint.project.Files.TextsEntry
-	nil,                             // 41: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 42: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 43: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 44: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 45: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 46: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 47: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 48: waypoint.preview.Comparison
-	(*outdatedpb.Workspace)(nil),    // 49: waypoint.outdated.Workspace
-	(*backuppb.Failure)(nil),        // 50: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 51: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 52: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 53: waypoint.deployment.Deployment
+	(*LimitedAllowance)(nil),        // 9: waypoint.project.LimitedAllowance
+	(*Variable)(nil),                // 10: waypoint.project.Variable
+	(*App)(nil),                     // 11: waypoint.project.App
+	(*Predecessor)(nil),             // 12: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 13: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 14: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 15: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 16: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 17: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 18: waypoint.project.Workspace
+	(*Fork)(nil),                    // 19: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 20: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 21: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 22: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 23: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 24: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 25: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 26: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 27: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 28: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 29: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 30: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 31: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 32: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 33: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 34: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 35: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 36: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 37: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 38: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 39: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 40: waypoint.project.ChangeSecretsResponse
+	nil,                             // 41: waypoint.project.Files.TextsEntry
+	nil,                             // 42: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 43: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 44: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 45: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 46: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 47: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 48: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 49: waypoint.preview.Comparison
+	(*outdatedpb.Workspace)(nil),    // 50: waypoint.outdated.Workspace
+	(*backuppb.Failure)(nil),        // 51: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 52: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 53: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 54: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	43, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	43, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	10, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	9,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	9,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	44, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	45, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	46, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	45, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	44, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	44, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	11, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	10, // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	10, // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	45, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	46, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	47, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	46, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
 	8,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
 	6,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	47, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	48, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	48, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	49, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
 	5,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
 	3,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
 	4,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
-	49, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
+	50, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
 	2,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
 	0,  // 18: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	43, // 19: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	50, // 20: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	43, // 21: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	40, // 22: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	43, // 23: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	43, // 24: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	51, // 25: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	43, // 26: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	43, // 27: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	52, // 28: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	12, // 29: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	12, // 30: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	13, // 31: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	45, // 32: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	15, // 33: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	43, // 34: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	43, // 35: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	18, // 36: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	43, // 37: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	43, // 38: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	41, // 39: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	42, // 40: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	44, // 41: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	7,  // 42: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 43: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	11, // 44: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 45: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	11, // 46: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	7,  // 47: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 48: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 49: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	11, // 50: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 51: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	53, // 52: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	17, // 53: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	14, // 54: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	16, // 55: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	19, // 56: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	21, // 57: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	21, // 58: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	24, // 59: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	26, // 60: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	30, // 61: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	28, // 62: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	32, // 63: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	34, // 64: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	34, // 65: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	36, // 66: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	38, // 67: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	20, // 68: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	22, // 69: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	23, // 70: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	25, // 71: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	27, // 72: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	31, // 73: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	29, // 74: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	33, // 75: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	35, // 76: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	35, // 77: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	37, // 78: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	39, // 79: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	68, // [68:80] is the sub-list for method output_type
-	56, // [56:68] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	44, // 19: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	51, // 20: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	44, // 21: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 22: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	9,  // 23: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
+	44, // 24: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	44, // 25: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	52, // 26: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	44, // 27: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	44, // 28: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	53, // 29: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	13, // 30: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	13, // 31: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	14, // 32: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	46, // 33: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	16, // 34: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	44, // 35: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	44, // 36: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	19, // 37: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	44, // 38: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	44, // 39: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	42, // 40: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	43, // 41: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	45, // 42: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	7,  // 43: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 44: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	12, // 45: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 46: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	12, // 47: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	7,  // 48: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 49: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 50: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	12, // 51: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	9,  // 52: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
+	9,  // 53: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
+	1,  // 54: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	54, // 55: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	18, // 56: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	15, // 57: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	17, // 58: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	20, // 59: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	22, // 60: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	22, // 61: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	25, // 62: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	27, // 63: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	31, // 64: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	29, // 65: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	33, // 66: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	35, // 67: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	35, // 68: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	37, // 69: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	39, // 70: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	21, // 71: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	23, // 72: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	24, // 73: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	26, // 74: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	28, // 75: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	32, // 76: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	30, // 77: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	34, // 78: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	36, // 79: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	36, // 80: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	38, // 81: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	40, // 82: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	71, // [71:83] is the sub-list for method output_type
+	59, // [59:71] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -3269,14 +3361,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[18].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
