@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// TestEvery is the time between restore tests. The first test follows the first backup.
-	TestEvery = 7 * day
-
 	// A backup is late after its interval plus a grace period, which is half of the interval within these bounds.
 	minGrace, maxGrace = 10 * time.Minute, 6 * time.Hour
 	// firstGrace is how long the first backup may take. It is short because nothing can be restored until that
@@ -50,7 +47,7 @@ func Check(s *backuppb.Status, every time.Duration, now time.Time) Alarm {
 	grace := min(max(every/2, minGrace), maxGrace)
 	a := Alarm{
 		BackupLate: backupAge > every+grace,
-		TestLate:   testError != "" || testAge > TestEvery+testGrace,
+		TestLate:   testError != "" || testAge > TestEvery(s)+testGrace,
 	}
 	switch {
 	case !a.BackupLate && s.GetBackedUpAt() == nil && backupAge > firstGrace:
@@ -63,7 +60,7 @@ func Check(s *backuppb.Status, every time.Duration, now time.Time) Alarm {
 		failedAgo := now.Sub(s.GetTestFailure().GetAt().AsTime())
 		a.Message = fmt.Sprintf("the restore test failed %s ago%s", amount.Span(failedAgo), testError)
 	case a.TestLate:
-		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", amount.Span(testAge), amount.Span(TestEvery))
+		a.Message = fmt.Sprintf("no restore test for %s (due every %s)", amount.Span(testAge), amount.Span(TestEvery(s)))
 	}
 	return a
 }

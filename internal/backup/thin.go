@@ -39,14 +39,15 @@ type Thinning struct {
 // or of a workspace that was destroyed since; the last one with each app, volume and database; and the newest ten. Until
 // the age limit, so do the newest ten from before changes, and each one that a much smaller one has followed.
 //
-// Partial checkpoints thin out in the same way, although no manifest names them. They never displace a whole one.
+// Checkpoints that are partial or have lost objects thin out in the same way, although no manifest names them. They never
+// displace a whole one.
 func (t Thinning) Surplus() (surplus []*checkpointpb.Checkpoint) {
 	whole := slices.DeleteFunc(slices.Clone(t.Saved), func(c *checkpointpb.Checkpoint) bool {
-		return c.GetPartial() && c.GetSettings() == nil // The settings mark the end of a destroyed workspace.
+		return !c.IsWhole() && c.GetSettings() == nil // The settings mark the end of a destroyed workspace.
 	})
 	surplus = t.surplusBefore(whole, slices.IndexFunc(whole, t.isNamed))
 	for _, c := range t.surplusBefore(t.Saved, len(t.Saved)-1) {
-		if c.GetPartial() {
+		if !c.IsWhole() {
 			surplus = append(surplus, c)
 		}
 	}
@@ -122,7 +123,7 @@ func (t Thinning) Expired(location string, keep time.Duration) (expired []*check
 		if isOld && count >= keepNewest && !t.isNamed(c) {
 			expired = append(expired, c)
 		}
-		if !c.GetPartial() {
+		if c.IsWhole() {
 			count++
 		}
 	}

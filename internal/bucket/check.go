@@ -15,6 +15,7 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
 	"waypoint/errs"
+	"waypoint/internal/ids"
 )
 
 const (
@@ -65,9 +66,12 @@ func try(ctx context.Context, store *backuppb.Store, request Request) error {
 	return resp.Body.Close()
 }
 
+// newCheckName returns the name for an object of a check. A bucket with a lock lets nobody overwrite an earlier one.
+func (c *Client) newCheckName() string { return path.Join(c.writeFolder, checkName+"-"+ids.New()) }
+
 // Try writes, reads and deletes in the client's folder. One object stays, so that the folder exists.
 func (c *Client) Try(ctx context.Context) error {
-	name := path.Join(c.writeFolder, checkName)
+	name := c.newCheckName()
 	if err := c.Put(ctx, name, strings.NewReader(checkText)); err != nil {
 		return err
 	}
@@ -98,4 +102,27 @@ func (c *Client) Versioning(ctx context.Context) bucketpb.Versioning {
 		return bucketpb.Versioning_VERSIONING_ON
 	}
 	return bucketpb.Versioning_VERSIONING_OFF
+}
+
+// TryVersionDeletion writes an object, and tries to delete that version of it for good.
+func (c *Client) TryVersionDeletion(ctx context.Context) bucketpb.VersionDeletion {
+	object := c.object(c.newCheckName())
+	resp, err := c.send(ctx, http.MethodPut, object, nil, []byte(checkText))
+	if err != nil {
+		return bucketpb.VersionDeletion_VERSION_DELETION_UNSPECIFIED
+	}
+	_ = resp.Body.Close()
+	version := resp.Header.Get("X-Amz-Version-Id")
+	if version == "" {
+		return bucketpb.VersionDeletion_VERSION_DELETION_UNSPECIFIED
+	}
+	err = c.call(ctx, http.MethodDelete, object, url.Values{"versionId": {version}}, nil, nil)
+	if err == nil {
+		return bucketpb.VersionDeletion_VERSION_DELETION_ALLOWED
+	}
+	// MinIO refuses the deletion of a locked version with 400.
+	if status, _ := Refusal(err); status == http.StatusForbidden || status == http.StatusBadRequest {
+		return bucketpb.VersionDeletion_VERSION_DELETION_REFUSED
+	}
+	return bucketpb.VersionDeletion_VERSION_DELETION_UNSPECIFIED
 }

@@ -2,7 +2,6 @@ package bucket
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"filippo.io/age"
@@ -18,14 +18,6 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
 	"waypoint/errs"
-	"waypoint/internal/backoff"
-)
-
-const (
-	maxAttempts  = 4
-	minRetryWait = 200 * time.Millisecond
-	maxRetryWait = time.Second
-	maxDocument  = 8 << 20 // bytes of an answer in XML
 )
 
 var (
@@ -39,7 +31,9 @@ var (
 // that is away causes errs.Unavailable, and a missing object errs.NotFound. A Client is safe for concurrent use.
 type Client struct {
 	remote      *Remote
+	secrets     *bucketpb.Secrets
 	identity    *age.X25519Identity
+	earlier     []*age.X25519Identity
 	writeFolder string
 }
 
@@ -52,6 +46,15 @@ func NewIdentity() (string, error) {
 	return identity.String(), nil
 }
 
+// RecipientOf returns the public key of an identity, or "" if that is malformed.
+func RecipientOf(identity string) string {
+	parsed, err := age.ParseX25519Identity(identity)
+	if err != nil {
+		return ""
+	}
+	return parsed.Recipient().String()
+}
+
 // New returns a client that writes and deletes only in writeFolder, or nowhere if that is empty.
 func New(store *backuppb.Store, secrets *bucketpb.Secrets, writeFolder string) (*Client, error) {
 	identity, err := age.ParseX25519Identity(secrets.GetIdentity())
@@ -61,8 +64,26 @@ func New(store *backuppb.Store, secrets *bucketpb.Secrets, writeFolder string) (
 	withKey := store.Public()
 	withKey.AccessKeyId = secrets.GetAccessKeyId()
 	withKey.SecretAccessKey = secrets.GetSecretAccessKey()
-	return &Client{remote: newRemote(withKey), identity: identity, writeFolder: writeFolder}, nil
+	c := &Client{remote: newRemote(withKey), secrets: secrets, identity: identity, writeFolder: writeFolder}
+	for _, replaced := range secrets.GetEarlier() {
+		identity, err := age.ParseX25519Identity(replaced.GetIdentity())
+		if err != nil {
+			return nil, errs.New(errs.Invalid, "an earlier key of the backups is malformed")
+		}
+		c.earlier = append(c.earlier, identity)
+	}
+	return c, nil
 }
+
+// ReadAsOf makes a new client see folders as they were at earlier times, which needs a bucket that keeps versions. The
+// time of the name "" holds for the list of folders, and for each folder without a time of its own.
+func (c *Client) ReadAsOf(times map[string]time.Time) { c.remote.readAt = times }
+
+// CountDownloads makes a new client and its Remote add the bytes that they receive to a counter.
+func (c *Client) CountDownloads(bytes *atomic.Uint64) { c.remote.received = bytes }
+
+// Secrets returns what the client was made with.
+func (c *Client) Secrets() *bucketpb.Secrets { return c.secrets }
 
 // Remote returns the connection to the store, which neither encrypts nor confines.
 func (c *Client) Remote() *Remote { return c.remote }
@@ -73,16 +94,29 @@ func (c *Client) Recipient() string { return c.identity.Recipient().String() }
 // Get opens an object. It may fail with ErrOtherKey or ErrDamaged, and reads may fail with ErrDamaged. The content is
 // complete only once a read has returned io.EOF.
 func (c *Client) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	resp, err := c.send(ctx, http.MethodGet, c.object(name), nil, nil)
+	body, err := c.GetRaw(ctx, name)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", c.location(name), err)
+		return nil, err
 	}
-	d := &download{location: c.location(name), body: watchedBody{ReadCloser: resp.Body}}
-	if d.plain, err = age.Decrypt(&d.body, c.identity); err != nil {
+	identities := []age.Identity{c.identity}
+	for _, identity := range c.earlier {
+		identities = append(identities, identity)
+	}
+	d := &download{location: c.location(name), body: watchedBody{ReadCloser: body}}
+	if d.plain, err = age.Decrypt(&d.body, identities...); err != nil {
 		_ = d.Close()
 		return nil, d.explain(err)
 	}
 	return d, nil
+}
+
+// GetRaw opens an object without decrypting it.
+func (c *Client) GetRaw(ctx context.Context, name string) (io.ReadCloser, error) {
+	resp, err := c.send(ctx, http.MethodGet, c.object(name), nil, nil)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", c.location(name), err)
+	}
+	return resp.Body, nil
 }
 
 // download is an object that is being read.
@@ -153,17 +187,10 @@ func (c *Client) location(name string) string {
 	return "s3://" + path.Join(c.remote.store.GetBucket(), c.object(name))
 }
 
-// send sends a request, and repeats it a few times while the store is unavailable.
 func (c *Client) send(
 	ctx context.Context, method, object string, query url.Values, body []byte,
 ) (*http.Response, error) {
-	delays := backoff.New(minRetryWait, maxRetryWait)
-	for attempt := 1; ; attempt++ {
-		resp, err := c.remote.Send(ctx, NewRequest(method, object, query, body))
-		if !errs.Is(err, errs.Unavailable) || attempt == maxAttempts || delays.Wait(ctx) != nil {
-			return resp, err
-		}
-	}
+	return c.remote.Send(ctx, NewRequest(method, object, query, body))
 }
 
 // call is send for answers in XML, which it decodes unless answer is nil.
@@ -172,13 +199,5 @@ func (c *Client) call(ctx context.Context, method, object string, query url.Valu
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
-	document, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument))
-	if err == nil && answer != nil {
-		err = xml.Unmarshal(document, answer)
-	}
-	if err != nil {
-		return errs.New(errs.Unavailable, "read the answer of %s: %v", c.remote.store.GetEndpoint(), err)
-	}
-	return nil
+	return c.remote.decode(resp, answer)
 }

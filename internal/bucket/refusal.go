@@ -35,14 +35,26 @@ func Refusal(err error) (status int, code string) {
 
 func (r *refusal) kind() errs.Kind {
 	switch {
-	case r.isOfBlock || r.noBucket() || r.isFull():
+	case r.isOfBlock || r.noBucket():
 		return errs.Invalid
 	case r.status == http.StatusNotFound:
 		return errs.NotFound
-	case r.status >= http.StatusInternalServerError || r.status == http.StatusTooManyRequests:
+	case r.isTemporary():
 		return errs.Unavailable
 	}
 	return errs.Invalid
+}
+
+// isTemporary reports whether the same request may succeed a moment later.
+func (r *refusal) isTemporary() bool {
+	switch {
+	case r.isFull() || r.status == http.StatusNotImplemented:
+		return false
+	case r.Code == "RequestTimeout" || r.Code == "OperationAborted": // S3 sends these with 400 and 409.
+		return true
+	}
+	return r.status >= http.StatusInternalServerError || r.status == http.StatusTooManyRequests ||
+		r.status == http.StatusRequestTimeout
 }
 
 // namesOtherRegion reports whether the store has said that the bucket is in another region than the configured region.

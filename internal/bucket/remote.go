@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -45,7 +46,9 @@ const (
 type Remote struct {
 	store     *backuppb.Store
 	transport *http.Transport
-	isOfBlock bool // the store is that of a backup block, not the cluster's
+	isOfBlock bool                 // the store is that of a backup block, not the cluster's
+	readAt    map[string]time.Time // see Client.ReadAsOf
+	received  *atomic.Uint64       // counts the bytes of all answers
 }
 
 func newRemote(store *backuppb.Store) *Remote {
@@ -54,7 +57,7 @@ func newRemote(store *backuppb.Store) *Remote {
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM([]byte(store.GetCa()))
 	}
-	return &Remote{store: store, transport: &http.Transport{
+	return &Remote{store: store, received: &atomic.Uint64{}, transport: &http.Transport{
 		DialContext:         dial,
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: connectTimeout,
@@ -91,8 +94,10 @@ type Request struct {
 	Object string // the whole path in the bucket, or "" for the bucket itself
 	Query  url.Values
 	Header http.Header // has at least PayloadHeader
-	Body   io.Reader
-	Length int64 // of Body, in bytes
+	Body   []byte
+	// Stream takes the place of Body, and has Length bytes. Such a request cannot be repeated.
+	Stream io.Reader
+	Length int64
 }
 
 // NewRequest returns a request with a body and its checksums.
@@ -104,18 +109,19 @@ func NewRequest(method, object string, query url.Values, body []byte) Request {
 		sum := md5.Sum(body)
 		header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
-	return Request{
-		Method: method,
-		Object: object,
-		Query:  query,
-		Header: header,
-		Body:   bytes.NewReader(body),
-		Length: int64(len(body)),
-	}
+	return Request{Method: method, Object: object, Query: query, Header: header, Body: body}
 }
 
-// Send sends a request once. An answer that is no success is an error, for which Refusal has the details.
+// Send sends a request, and repeats it while the store is unavailable. A download that breaks off goes on where it was.
+// An answer that is no success is an error, for which Refusal has the details.
 func (r *Remote) Send(ctx context.Context, request Request) (*http.Response, error) {
+	if at, isPast := r.timeOf(request); isPast {
+		return r.sendAsOf(ctx, request, at)
+	}
+	return r.sendRepeating(ctx, request)
+}
+
+func (r *Remote) sendOnce(ctx context.Context, request Request) (*http.Response, error) {
 	req, err := r.signed(ctx, request)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "make a request for %s: %w", r.store.GetEndpoint(), err)
@@ -131,9 +137,27 @@ func (r *Remote) Send(ctx context.Context, request Request) (*http.Response, err
 	case err != nil:
 		return nil, errs.New(errs.Unavailable, "cannot reach %s: %w", r.store.GetEndpoint(), err)
 	case resp.StatusCode < http.StatusMultipleChoices:
+		resp.Body = countedBody{resp.Body, r.received}
 		return resp, nil
 	}
 	defer resp.Body.Close()
+	return nil, r.refused(request, resp)
+}
+
+// countedBody adds the bytes that are read to a counter.
+type countedBody struct {
+	io.ReadCloser
+	bytes *atomic.Uint64
+}
+
+func (b countedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.bytes.Add(uint64(n))
+	return n, err
+}
+
+// refused returns the error in an answer.
+func (r *Remote) refused(request Request, resp *http.Response) error {
 	refused := &refusal{
 		Region:    resp.Header.Get("X-Amz-Bucket-Region"),
 		store:     r.store,
@@ -143,7 +167,7 @@ func (r *Remote) Send(ctx context.Context, request Request) (*http.Response, err
 	}
 	// A proxy in front of the store may answer with HTML. Then the refusal has only the status.
 	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(refused)
-	return nil, errs.New(refused.kind(), "%w", refused)
+	return errs.New(refused.kind(), "%w", refused)
 }
 
 func (r *Remote) signed(ctx context.Context, request Request) (*http.Request, error) {
@@ -152,10 +176,13 @@ func (r *Remote) signed(ctx context.Context, request Request) (*http.Request, er
 		return nil, err
 	}
 	address.RawQuery = request.Query.Encode()
-	if request.Length == 0 {
-		request.Body = http.NoBody
+	if request.Stream == nil {
+		request.Stream, request.Length = bytes.NewReader(request.Body), int64(len(request.Body))
 	}
-	req, err := http.NewRequestWithContext(ctx, request.Method, address.String(), request.Body)
+	if request.Length == 0 {
+		request.Stream = http.NoBody
+	}
+	req, err := http.NewRequestWithContext(ctx, request.Method, address.String(), request.Stream)
 	if err != nil {
 		return nil, err
 	}

@@ -23,10 +23,23 @@ const (
 
 // Put encrypts and stores all that content has. The object appears whole or not at all.
 func (c *Client) Put(ctx context.Context, name string, content io.Reader) error {
-	u := &upload{client: c, ctx: ctx, object: c.object(name)}
+	return c.putFor(ctx, name, content, c.identity.Recipient())
+}
+
+// PutForEarlier is like Put, for an object that the earlier identities can read too.
+func (c *Client) PutForEarlier(ctx context.Context, name string, content io.Reader) error {
+	recipients := []age.Recipient{c.identity.Recipient()}
+	for _, identity := range c.earlier {
+		recipients = append(recipients, identity.Recipient())
+	}
+	return c.putFor(ctx, name, content, recipients...)
+}
+
+func (c *Client) putFor(ctx context.Context, name string, content io.Reader, recipients ...age.Recipient) error {
+	u := &upload{client: c, ctx: ctx, name: name, object: c.object(name)}
 	err := c.checkWritable(name)
 	if err == nil {
-		err = u.encrypt(content)
+		err = u.encrypt(content, recipients)
 	}
 	if err == nil {
 		err = u.finish()
@@ -42,7 +55,9 @@ func (c *Client) Put(ctx context.Context, name string, content io.Reader) error 
 type upload struct {
 	client *Client
 	ctx    context.Context
+	name   string
 	object string
+	size   int64 // of the parts that were sent
 	buffer []byte
 	id     string // of the multipart upload, once there is one
 	parts  []part
@@ -53,8 +68,8 @@ type part struct {
 	ETag       string
 }
 
-func (u *upload) encrypt(content io.Reader) error {
-	plain, err := age.Encrypt(u, u.client.identity.Recipient())
+func (u *upload) encrypt(content io.Reader, recipients []age.Recipient) error {
+	plain, err := age.Encrypt(u, recipients...)
 	if err != nil {
 		return err
 	}
@@ -99,6 +114,7 @@ func (u *upload) sendPart() error {
 		return err
 	}
 	u.parts = append(u.parts, part{PartNumber: number, ETag: resp.Header.Get("ETag")})
+	u.size += int64(len(u.buffer))
 	u.buffer = u.buffer[:0]
 	return resp.Body.Close()
 }
@@ -117,14 +133,15 @@ func (u *upload) finish() error {
 	if err != nil {
 		return err
 	}
-	// S3 sends the status 200 before it joins the parts, and reports a failure in the body.
-	var failure struct{ Code, Message string }
-	err = u.client.call(u.ctx, http.MethodPost, u.object, url.Values{"uploadId": {u.id}}, list, &failure)
-	if err == nil && failure.Code != "" {
-		return errs.New(errs.Unavailable, "the store has not joined the parts (%s)",
-			printable(failure.Code+": "+failure.Message))
+	err = u.client.call(u.ctx, http.MethodPost, u.object, url.Values{"uploadId": {u.id}}, list, nil)
+	if !errs.Is(err, errs.NotFound) {
+		return err
 	}
-	return err
+	// An earlier attempt, whose answer was lost, may have ended the upload.
+	if joined, statErr := u.client.Stat(u.ctx, u.name); statErr != nil || joined.Size != u.size {
+		return err
+	}
+	return nil
 }
 
 // abort frees the parts in the store, if the store answers.

@@ -28,7 +28,7 @@ const (
 	silence = 5 * time.Minute
 	// maxUploads bounds the memory of uploads, each of which buffers one part.
 	maxUploads = 4
-	// A blob below smallBlob bytes is always written, which replaces a manifest that FindImage has found damaged.
+	// A blob below smallBlob bytes is read, and replaced if it is damaged. FindImage may have stopped at such a manifest.
 	smallBlob = 64 << 10
 )
 
@@ -151,7 +151,8 @@ func receive(stream checkpointpb.SavedImageService_PutBlobServer, store blobs.St
 		return err
 	}
 	err = store.Find(ctx, digest, first.GetBlob().GetSize())
-	if errs.Is(err, errs.NotFound) || first.GetBlob().GetSize() < smallBlob {
+	isDamaged := err == nil && first.GetBlob().GetSize() < smallBlob && store.Verify(ctx, digest) != nil
+	if errs.Is(err, errs.NotFound) || isDamaged {
 		if err := stream.Send(&checkpointpb.PutBlobResponse{}); err != nil {
 			return err
 		}

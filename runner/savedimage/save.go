@@ -4,6 +4,7 @@ package savedimage
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -46,9 +47,10 @@ func (b Bucket) Save(ctx context.Context, name string, image v1.Image) (*checkpo
 	return saved, nil
 }
 
-// Try writes a tiny blob, which the servers store each time and delete with the unused layers.
+// Try writes a tiny blob, which the servers delete with the unused layers. Each has its own content, and so its own name,
+// because a bucket with a lock lets nobody overwrite an object.
 func (b Bucket) Try(ctx context.Context) error {
-	blob := static.NewLayer([]byte("{}"), "")
+	blob := static.NewLayer([]byte(rand.Text()), "")
 	described, err := partial.Descriptor(blob)
 	if err != nil {
 		return err

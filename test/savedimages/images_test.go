@@ -151,7 +151,7 @@ func TestADamagedLayerIsNamedAndSavedAgain(t *testing.T) {
 	must.NoError(t, w.store.Client.Put(t.Context(), object, strings.NewReader(strings.Repeat("x", 400<<10))))
 
 	rpctest.WantError(t, w.read(c), errs.Invalid, object, "damaged")
-	rpctest.WantError(t, blobs.Check(t.Context(), w.store.Client, c), errs.NotFound, object, "image web")
+	rpctest.WantError(t, w.store.Check(t.Context(), c.GetImages()[0]), errs.NotFound, object, "image web")
 	if w.finds() {
 		t.Error("an image that lacks a layer counts as saved")
 	}

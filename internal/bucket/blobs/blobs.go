@@ -44,9 +44,27 @@ func (s Store) name(digest v1.Hash) string { return path.Join(s.dir(), digest.He
 // Find returns an error of the kind errs.NotFound if a blob is missing, or too short for its size in bytes.
 func (s Store) Find(ctx context.Context, digest v1.Hash, size int64) error {
 	object, err := s.Client.Stat(ctx, s.name(digest))
-	if err == nil && object.Size <= size { // Encryption makes it longer.
+	if err != nil {
+		return err
+	}
+	return checkSize(object, size)
+}
+
+func checkSize(object bucket.Object, size int64) error {
+	if object.Size <= size { // Encryption makes it longer.
 		return errs.New(errs.NotFound, "the object %s has only %d of %d bytes", object.Name, object.Size, size)
 	}
+	return nil
+}
+
+// Verify reads a blob, and returns an error unless it is sound.
+func (s Store) Verify(ctx context.Context, digest v1.Hash) error {
+	content, err := s.Get(ctx, digest)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	_, err = io.Copy(io.Discard, content)
 	return err
 }
 
@@ -121,15 +139,32 @@ func (s Store) Check(ctx context.Context, image *checkpointpb.Image) error {
 	return nil
 }
 
-// Check is Store.Check for all images of a checkpoint.
-func Check(ctx context.Context, client *bucket.Client, c *checkpointpb.Checkpoint) error {
-	store := Store{Client: client, Folder: c.GetFolder()}
-	for _, image := range c.GetImages() {
-		if err := store.Check(ctx, image); err != nil {
-			return err
+// Listing has the sizes of all blobs, so that many images are checked with few requests.
+type Listing struct {
+	store Store
+	sizes map[string]int64
+}
+
+// List lists the blobs.
+func (s Store) List(ctx context.Context) (*Listing, error) {
+	l := &Listing{store: s, sizes: map[string]int64{}}
+	for object, err := range s.Client.List(ctx, s.dir()) {
+		if err != nil {
+			return nil, err
 		}
+		l.sizes[object.Name] = object.Size
 	}
-	return nil
+	return l, nil
+}
+
+// Check is like Store.Check, for the image with a digest.
+func (l *Listing) Check(ctx context.Context, image string) error {
+	parts, err := l.store.Parts(ctx, image)
+	for i := 0; err == nil && i < len(parts); i++ {
+		name := l.store.name(parts[i].Digest)
+		err = checkSize(bucket.Object{Name: name, Size: l.sizes[name]}, parts[i].Size)
+	}
+	return err
 }
 
 // Unused returns the blobs that belong to none of the images with these digests.

@@ -20,7 +20,7 @@ import (
 const (
 	// unsignedPayload stands for the hash of a body that only TLS protects.
 	unsignedPayload = "UNSIGNED-PAYLOAD"
-	maxDeleteList   = 2 << 20 // bytes; enough for the 1,000 names that S3 allows
+	maxList         = 2 << 20 // bytes; enough for the 1,000 names or 10,000 parts that S3 allows
 )
 
 // owner is the holder of a key for one repository.
@@ -50,10 +50,14 @@ func (o owner) confine(r *http.Request, body io.Reader) (bucket.Request, error) 
 		list, err := o.deleteList(body)
 		return bucket.NewRequest(r.Method, "", url.Values{"delete": {""}}, list), err
 	}
+	if r.Method == http.MethodPost { // It is kept, so that it can be repeated after an error inside a success.
+		list, err := readList(body)
+		return bucket.NewRequest(r.Method, object, query, list), err
+	}
 	request := bucket.NewRequest(r.Method, object, query, nil)
 	copyHeaders(request.Header, r.Header, "Range", "If-Match")
-	if r.Method == http.MethodPut || r.Method == http.MethodPost {
-		request.Body = body
+	if r.Method == http.MethodPut {
+		request.Stream = body
 		request.Length = r.ContentLength
 		copyHeaders(request.Header, r.Header, bucket.PayloadHeader, "Content-MD5")
 	}
@@ -108,9 +112,18 @@ func (o owner) owns(path string) bool {
 	return isInside && !isAmbiguous && fs.ValidPath(path)
 }
 
+// readList reads the body of a request that lists objects or parts.
+func readList(body io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(body, maxList+1))
+	if err == nil && len(text) > maxList {
+		return nil, denied("the list is too long")
+	}
+	return text, err
+}
+
 // deleteList checks the body of a DeleteObjects request, and writes it anew. Versions are never deleted.
 func (o owner) deleteList(body io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(body, maxDeleteList+1))
+	text, err := readList(body)
 	if err != nil {
 		return nil, err
 	}
@@ -122,8 +135,8 @@ func (o owner) deleteList(body io.Reader) ([]byte, error) {
 			Version string `xml:"VersionId,omitempty"`
 		}
 	}
-	if len(text) > maxDeleteList || xml.Unmarshal(text, &list) != nil {
-		return nil, denied("the list of objects is malformed or too long")
+	if xml.Unmarshal(text, &list) != nil {
+		return nil, denied("the list of objects is malformed")
 	}
 	for _, object := range list.Object {
 		if !o.owns(object.Key) || object.Version != "" {

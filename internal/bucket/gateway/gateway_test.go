@@ -127,7 +127,7 @@ func TestABodyThatDiffersFromItsHashIsNotStored(t *testing.T) {
 	for _, size := range []int{1, 1 << 20} {
 		req := f.request(key, "PUT", strings.Repeat("a", size))
 		other := bucket.NewRequest("PUT", "", nil, []byte(strings.Repeat("b", size)))
-		req.Body = io.NopCloser(other.Body)
+		req.Body = io.NopCloser(bytes.NewReader(other.Body))
 		copyHeaders(req.Header, other.Header, "Content-MD5")
 		f.answers(http.StatusForbidden, req)
 		f.answers(http.StatusNotFound, f.request(key, "GET", ""))

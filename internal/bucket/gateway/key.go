@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 )
 
 const (
-	// The ID of a key is one of these letters, followed by the path of its repository in Base64.
+	// The ID of a key is one of these letters, followed by a text in Base64: the path of its repository and, since node
+	// version 7, a space and the time of its issue in milliseconds.
 	modeRead  = "R"
 	modeWrite = "W"
 
@@ -47,10 +49,21 @@ func (b *Bucket) Grant(store *backuppb.Store, readOnly bool) (*backuppb.Store, e
 	if readOnly {
 		mode = modeRead
 	}
-	granted := b.key(mode + base64.RawURLEncoding.EncodeToString([]byte(store.GetPath())))
+	text := store.GetPath()
+	if issuedAt, _ := b.keyTimes(place); issuedAt > 0 {
+		text += " " + strconv.FormatInt(issuedAt, 10)
+	}
+	granted := b.key(mode + base64.RawURLEncoding.EncodeToString([]byte(text)))
 	granted.Path = store.GetPath()
 	granted.Password = bucket.Password(b.Secrets, place)
 	return granted, nil
+}
+
+// keyTimes returns the time of the keys that are issued now for a repository, and that of the oldest valid ones.
+func (b *Bucket) keyTimes(place bucketpb.Place) (issuedAt, validFrom int64) {
+	keys := b.Settings.GetGatewayKeys()
+	revokedAt := keys.GetRevokedAt()[place.Project].AsTime().UnixMilli()
+	return max(keys.GetIssuedAt().AsTime().UnixMilli(), revokedAt), max(keys.GetValidFrom().AsTime().UnixMilli(), revokedAt)
 }
 
 // key returns the key with an ID. It depends on the store's own key, so replacing that revokes all keys.
@@ -63,7 +76,7 @@ func (b *Bucket) key(id string) *backuppb.Store {
 		Bucket:          b.Settings.GetStore().GetBucket(),
 		Region:          region,
 		AccessKeyId:     id,
-		SecretAccessKey: bucket.Derive(b.Secrets, purpose),
+		SecretAccessKey: bucket.Derive(b.Secrets.GetIdentity(), purpose),
 	}
 }
 
@@ -82,13 +95,18 @@ func (b *Bucket) authenticate(r *http.Request) (owner, error) {
 	if time.Since(at).Abs() > maxSkew {
 		return owner{}, denied("the clock of this machine differs too much from that of the server")
 	}
-	path, err := base64.RawURLEncoding.DecodeString(id[len(modeWrite):])
-	key.Path = string(path)
+	text, err := base64.RawURLEncoding.DecodeString(id[len(modeWrite):])
+	path, issue, _ := strings.Cut(string(text), " ")
+	key.Path = path
 	place, isKnown := b.Settings.PlaceOf(key)
 	if err != nil || !isKnown {
 		return owner{}, denied("the key is for a repository that the cluster does not have")
 	}
-	isWritable := b.Settings.Writable() && place.Folder == b.Settings.GetFolder()
+	issuedAt, _ := strconv.ParseInt(issue, 10, 64) // A key without a time is older than all others.
+	if _, validFrom := b.keyTimes(place); issuedAt < validFrom {
+		return owner{}, denied("the key has been replaced, as after the revocation of a token: try again")
+	}
+	isWritable := b.Settings.Writable() && place.Folder == b.Settings.GetFolder() && path == b.Settings.PresentPath(path)
 	return owner{
 		bucket:   key.GetBucket(),
 		prefix:   key.GetPath() + "/",

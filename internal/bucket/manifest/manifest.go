@@ -11,6 +11,8 @@ package manifest
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -46,23 +48,64 @@ func (r Ref) Time() time.Time {
 	return at.UTC()
 }
 
-// Write stores an archive, a keyring and then the manifest, in which it fills in their names.
+// Write stores an archive, a keyring and then the manifest, in which it fills in their names and its signature.
 func Write(
 	ctx context.Context, c *bucket.Client, folder string, m *checkpointpb.Manifest, archive io.Reader, keyring []byte,
 ) error {
 	ref := Ref{Folder: folder, ID: m.GetId()}
 	m.Archive, m.Keyring = ref.archive(), ref.keyring()
+	err := markNewKey(ctx, c, folder)
+	if err == nil {
+		m.ArchiveSha256, err = putHashed(ctx, c, m.GetArchive(), archive)
+	}
+	if err == nil {
+		m.KeyringSha256, err = putHashed(ctx, c, m.GetKeyring(), bytes.NewReader(keyring))
+	}
+	if err != nil {
+		return err
+	}
+	m.Signature = c.Signature(signed(ref, m)...)
 	text, err := protojson.MarshalOptions{Multiline: true}.Marshal(m)
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)
 	}
-	if err := c.Put(ctx, m.Archive, archive); err != nil {
-		return err
-	}
-	if err := c.Put(ctx, m.Keyring, bytes.NewReader(keyring)); err != nil {
-		return err
-	}
 	return c.Put(ctx, ref.Name(), bytes.NewReader(text))
+}
+
+func putHashed(ctx context.Context, c *bucket.Client, name string, content io.Reader) (string, error) {
+	sum := sha256.New()
+	err := c.Put(ctx, name, io.TeeReader(content, sum))
+	return hex.EncodeToString(sum.Sum(nil)), err
+}
+
+// signed returns what the signature covers. Anybody who knows the public key can encrypt an object for the bucket.
+func signed(ref Ref, m *checkpointpb.Manifest) []string {
+	return []string{
+		"manifest", ref.Folder, ref.ID, m.GetTakenAt().AsTime().Format(time.RFC3339Nano),
+		m.GetArchive(), m.GetArchiveSha256(), m.GetKeyring(), m.GetKeyringSha256(),
+	}
+}
+
+// IsSigned reports whether the client's present identity has signed a manifest. An earlier one may have leaked.
+func IsSigned(c *bucket.Client, ref Ref, m *checkpointpb.Manifest) bool {
+	return c.HasSigned(m.GetSignature(), signed(ref, m)...)
+}
+
+// Download copies an archive or a keyring. It fails unless that has the hash, which is empty for release 0.4.
+func Download(ctx context.Context, c *bucket.Client, name, hash string, w io.Writer) error {
+	object, err := c.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer object.Close()
+	sum := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(w, sum), object); err != nil {
+		return err
+	}
+	if hash != "" && hash != hex.EncodeToString(sum.Sum(nil)) {
+		return errs.New(errs.Invalid, "%s is not the object that the cluster has written: somebody has replaced it", name)
+	}
+	return nil
 }
 
 // Read returns a manifest.
@@ -86,27 +129,42 @@ func Read(ctx context.Context, c *bucket.Client, ref Ref) (*checkpointpb.Manifes
 	return m, nil
 }
 
-// List returns the manifests of all folders that the client's identity opens, the newest first. It also returns the
-// number of folders with the manifests of other clusters.
-func List(ctx context.Context, c *bucket.Client) (all []Ref, foreign int, err error) {
+// Listing is what a client finds in the bucket.
+type Listing struct {
+	Refs    []Ref // of all folders that the client opens, the newest first
+	Foreign int   // counts the folders with manifests that the client does not open
+	// SupersededAt is when a cluster has replaced the client's identity. It is zero if none has.
+	SupersededAt time.Time
+}
+
+// List looks at all folders.
+func List(ctx context.Context, c *bucket.Client) (Listing, error) {
 	folders, err := c.Folders(ctx, "")
 	if err != nil {
-		return nil, 0, err
+		return Listing{}, err
 	}
-	for _, folder := range folders {
-		refs, err := listFolder(ctx, c, folder)
+	var l Listing
+	for _, folder := range slices.Backward(folders) {
+		refs, err := ListFolder(ctx, c, folder)
 		if err != nil {
-			return nil, 0, err
+			return Listing{}, err
 		}
 		// A damaged header looks like another key, so a single object does not decide.
-		if len(refs) > 0 && hasOtherKey(ctx, c, refs[0].Name()) && hasOtherKey(ctx, c, refs[0].keyring()) {
-			foreign++
+		if len(refs) == 0 || !hasOtherKey(ctx, c, refs[0].Name()) || !hasOtherKey(ctx, c, refs[0].keyring()) {
+			l.Refs = append(l.Refs, refs...)
 			continue
 		}
-		all = append(all, refs...)
+		l.Foreign++
+		notice, err := readMark(ctx, c, folder+newKeyName)
+		if err != nil {
+			return Listing{}, err
+		}
+		if notice != nil {
+			l.SupersededAt, _ = ids.Time(folder) // No cluster has written a folder with another name.
+		}
 	}
-	slices.SortFunc(all, newestFirst)
-	return all, foreign, nil
+	slices.SortFunc(l.Refs, newestFirst)
+	return l, nil
 }
 
 func hasOtherKey(ctx context.Context, c *bucket.Client, name string) bool {
@@ -117,8 +175,8 @@ func hasOtherKey(ctx context.Context, c *bucket.Client, name string) bool {
 	return errors.Is(err, bucket.ErrOtherKey)
 }
 
-// listFolder returns the manifests of one folder, the newest first.
-func listFolder(ctx context.Context, c *bucket.Client, folder string) (refs []Ref, err error) {
+// ListFolder returns the manifests of one folder, the newest first.
+func ListFolder(ctx context.Context, c *bucket.Client, folder string) (refs []Ref, err error) {
 	for object, err := range c.List(ctx, folder+"/manifests") {
 		if err != nil {
 			return nil, err

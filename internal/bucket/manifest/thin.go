@@ -18,7 +18,7 @@ const (
 // Thin deletes the surplus manifests of a folder with their archives and keyrings, and what interrupted writes have
 // left there.
 func Thin(ctx context.Context, c *bucket.Client, folder string) error {
-	refs, err := listFolder(ctx, c, folder)
+	refs, err := ListFolder(ctx, c, folder)
 	if err != nil || len(refs) == 0 {
 		return err
 	}

@@ -4,22 +4,28 @@ package recovery
 
 import (
 	"cmp"
-	"encoding/json"
+	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 
+	"filippo.io/age"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
 	"waypoint/errs"
 	"waypoint/internal/atomicfile"
+	"waypoint/internal/backup"
 	"waypoint/internal/bucket"
+	"waypoint/internal/ids"
 	"waypoint/internal/statedir"
+	"waypoint/internal/textfile"
 )
 
 const (
@@ -28,8 +34,6 @@ const (
 
 	format  = 1
 	maxSize = 1 << 20 // bytes
-	about   = "This file opens and can delete all backups of a Waypoint cluster. Keep it secret and outside of the " +
-		"cluster. To restore the cluster: waypoint machine init HOST... -restore=FILE"
 )
 
 // File is the content of a recovery file.
@@ -38,47 +42,108 @@ type File struct {
 	Secrets *bucketpb.Secrets
 	// Folder is the cluster's folder when the file was written. Clusters that were restored since have later ones.
 	Folder string
-}
-
-// document is the file's JSON, in which users can correct the endpoint and the store's key.
-type document struct {
-	About           string `json:"about"`
-	Format          int    `json:"waypoint_recovery"`
-	Endpoint        string `json:"endpoint"`
-	Region          string `json:"region"`
-	CA              string `json:"ca,omitempty"`
-	Bucket          string `json:"bucket"`
-	Path            string `json:"path"`
-	Folder          string `json:"folder"`
-	AccessKeyID     string `json:"access_key_id"`
-	SecretAccessKey string `json:"secret_access_key"`
-	Identity        string `json:"identity"`
+	// Signed is true if the cluster signed its manifests when the file was written.
+	Signed bool
 }
 
 // Read reads a recovery file. The error for a missing file wraps fs.ErrNotExist.
 func Read(path string) (*File, error) {
-	file, err := os.Open(path)
+	text, err := textfile.ReadFile(path, maxSize)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "read the recovery file: %w", err)
 	}
-	defer file.Close()
-	var d document
-	err = json.NewDecoder(io.LimitReader(file, maxSize)).Decode(&d)
-	switch {
-	case err != nil || d.Format < 1:
+	d := newDocument(string(text))
+	if !d.has("waypoint_recovery") && !d.has("identity") {
 		return nil, errs.New(errs.Invalid, `%s is not a recovery file, as "waypoint backup setup" writes it`, path)
-	case d.Format > format:
+	}
+	if d.number("waypoint_recovery") > format {
 		return nil, errs.New(errs.Invalid, "the recovery file %s is from a newer release: upgrade this program", path)
 	}
-	f := &File{
-		Store:   &backuppb.Store{Endpoint: d.Endpoint, Region: d.Region, Ca: d.CA, Bucket: d.Bucket, Path: d.Path},
-		Secrets: &bucketpb.Secrets{AccessKeyId: d.AccessKeyID, SecretAccessKey: d.SecretAccessKey, Identity: d.Identity},
-		Folder:  d.Folder,
-	}
-	if _, err := f.Client(); err != nil || d.Bucket == "" || d.Endpoint == "" {
-		return nil, errs.New(errs.Invalid, "the recovery file %s is damaged: use another copy", path)
+	f := &File{Store: readStore(d), Secrets: readSecrets(d), Folder: d.optional("folder"), Signed: d.raw("signed") == "true"}
+	if d.damage != nil {
+		return nil, errs.New(errs.Invalid, "in the recovery file %s, %w: correct it, or use another copy", path, d.damage)
 	}
 	return f, nil
+}
+
+// pemSpace is where a wrapped line can have lost the only spaces that a certificate has.
+var pemSpace = regexp.MustCompile(`(-BEGIN|-END) *(CERTIFICATE-)`)
+
+func readStore(d *document) *backuppb.Store {
+	isSet := func(text string) bool { return text != "" }
+	store := &backuppb.Store{
+		Endpoint: d.checked("endpoint", backup.ValidEndpoint, "is not like https://HOST or https://HOST:PORT"),
+		Region:   d.checked("region", isSet, "is empty"),
+		Bucket:   d.checked("bucket", isSet, "is empty"),
+		Path:     d.required("path"),
+	}
+	name := "ca_lines"
+	if d.has("ca") { // Release 0.4 has written this field, and users may add it.
+		name = "ca"
+	}
+	store.Ca = pemSpace.ReplaceAllString(d.optional(name), "$1 $2")
+	if store.GetCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(store.GetCa())) {
+		d.fail(name, "has no whole certificate")
+	}
+	return store
+}
+
+func readSecrets(d *document) *bucketpb.Secrets {
+	identityIn := func(name, text string) string {
+		identity := strings.ToUpper(strings.Join(strings.Fields(text), ""))
+		if _, err := age.ParseX25519Identity(identity); err != nil {
+			d.fail(name, "has a wrong or a missing character")
+		}
+		return identity
+	}
+	secrets := &bucketpb.Secrets{
+		AccessKeyId:     d.required("access_key_id"),
+		SecretAccessKey: d.required("secret_access_key"),
+		Identity:        identityIn("identity", d.required("identity")),
+	}
+	identities, folders := d.list("earlier_identities"), d.list("replaced_in")
+	if len(identities) != len(folders) {
+		d.fail("earlier_identities", `has not as many lines as "replaced_in"`)
+		return secrets
+	}
+	for i, text := range identities {
+		if _, err := ids.Time(folders[i]); err != nil {
+			d.fail("replaced_in", "has a wrong or a missing character")
+		}
+		earlier := &bucketpb.EarlierIdentity{Identity: identityIn("earlier_identities", text), NextFolder: folders[i]}
+		secrets.Earlier = append(secrets.Earlier, earlier)
+	}
+	return secrets
+}
+
+// fields returns the content of the file, in which users can correct the endpoint and the store's key.
+func (f *File) fields() []field {
+	fields := []field{
+		{"about", "This file opens and can delete all backups of a cluster."},
+		{"advice", "Keep it secret, and outside of the cluster."},
+		{"usage", "waypoint machine init HOST... -restore=FILE"},
+		{"waypoint_recovery", format},
+		{"endpoint", f.Store.GetEndpoint()},
+		{"region", f.Store.GetRegion()},
+		{"bucket", f.Store.GetBucket()},
+		{"path", f.Store.GetPath()},
+		{"folder", f.Folder},
+		{"access_key_id", f.Secrets.GetAccessKeyId()},
+		{"secret_access_key", f.Secrets.GetSecretAccessKey()},
+		{"signed", f.Signed},
+	}
+	if ca := f.Store.GetCa(); ca != "" {
+		fields = append(fields, field{"ca_lines", strings.Split(ca, "\n")})
+	}
+	var identities, folders []string
+	for _, earlier := range f.Secrets.GetEarlier() {
+		identities = append(identities, earlier.GetIdentity())
+		folders = append(folders, earlier.GetNextFolder())
+	}
+	if len(identities) > 0 {
+		fields = append(fields, field{"earlier_identities", identities}, field{"replaced_in", folders})
+	}
+	return append(fields, field{"identity", f.Secrets.GetIdentity()})
 }
 
 // Client returns a client that only reads the bucket.
@@ -86,19 +151,7 @@ func (f *File) Client() (*bucket.Client, error) { return bucket.New(f.Store, f.S
 
 // Create writes a new file that only its owner can read. It fails with fs.ErrExist if the path is taken.
 func (f *File) Create(path string) error {
-	text, err := json.MarshalIndent(document{
-		About:           about,
-		Format:          format,
-		Endpoint:        f.Store.GetEndpoint(),
-		Region:          f.Store.GetRegion(),
-		CA:              f.Store.GetCa(),
-		Bucket:          f.Store.GetBucket(),
-		Path:            f.Store.GetPath(),
-		Folder:          f.Folder,
-		AccessKeyID:     f.Secrets.GetAccessKeyId(),
-		SecretAccessKey: f.Secrets.GetSecretAccessKey(),
-		Identity:        f.Secrets.GetIdentity(),
-	}, "", "  ")
+	text, err := encode(f.fields())
 	if err != nil {
 		return err
 	}
@@ -106,19 +159,19 @@ func (f *File) Create(path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(append(text, '\n'))
+	_, err = file.Write(text)
 	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// CheckPath returns an error unless Save can use a path for the cluster whose identity has this recipient. The
-// recipient is empty if the cluster has no identity yet.
-func CheckPath(path, recipient string) error {
+// CheckPath returns an error unless Save can use a path for the cluster whose present and earlier identities have
+// these recipients.
+func CheckPath(path string, recipients ...string) error {
 	old, err := Read(path)
 	isFree := errors.Is(err, fs.ErrNotExist)
-	if !isFree && (err != nil || old.recipient() != recipient) {
+	if !isFree && (err != nil || !slices.Contains(recipients, old.Recipients()[0])) {
 		return errs.New(errs.AlreadyExists, "%s exists, and is not the recovery file of this cluster: "+
 			"choose another name with -recovery-file", path)
 	}
@@ -133,14 +186,14 @@ func CheckPath(path, recipient string) error {
 // Save is Create, except that the path may have an earlier file of the same cluster. If that file differs, it gets
 // another name, which Save returns: it may be the only way to the backups in another bucket.
 func (f *File) Save(path string) (earlier string, err error) {
-	if err := CheckPath(path, f.recipient()); err != nil {
+	if err := CheckPath(path, f.Recipients()...); err != nil {
 		return "", err
 	}
 	old, err := Read(path)
 	if err != nil {
 		return "", f.Create(path)
 	}
-	if proto.Equal(old.Store, f.Store) && proto.Equal(old.Secrets, f.Secrets) && old.Folder == f.Folder {
+	if proto.Equal(old.Store, f.Store) && proto.Equal(old.Secrets, f.Secrets) && old.Folder == f.Folder && old.Signed == f.Signed {
 		return "", nil
 	}
 	for n := 1; err == nil; n++ {
@@ -156,11 +209,11 @@ func (f *File) Save(path string) (earlier string, err error) {
 	return earlier, nil
 }
 
-// recipient returns the public key of the identity, or "" if that is malformed.
-func (f *File) recipient() string {
-	client, err := f.Client()
-	if err != nil {
-		return ""
+// Recipients returns the public keys of the identities, first that of the present one.
+func (f *File) Recipients() []string {
+	list := []string{bucket.RecipientOf(f.Secrets.GetIdentity())}
+	for _, earlier := range f.Secrets.GetEarlier() {
+		list = append(list, bucket.RecipientOf(earlier.GetIdentity()))
 	}
-	return client.Recipient()
+	return list
 }
