@@ -1,9 +1,11 @@
 package statedir
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -41,11 +43,30 @@ func FindOwn(more ...string) Own {
 }
 
 // Has reports whether an entry of a directory is one of Waypoint's own directories, by whatever path it was
-// reached, or a recovery file.
-func (o Own) Has(entry fs.DirEntry) bool {
+// reached, or a recovery file, whatever its name. The entry has a path in files.
+func (o Own) Has(files fs.FS, path string, entry fs.DirEntry) bool {
 	if !entry.IsDir() {
-		return strings.HasPrefix(entry.Name(), RecoveryFile)
+		return IsRecoveryFile(files, path, entry)
 	}
 	info, err := entry.Info()
 	return err == nil && slices.ContainsFunc(o, func(own fs.FileInfo) bool { return os.SameFile(own, info) })
+}
+
+var secretKey = regexp.MustCompile(`AGE-SECRET-KEY-1[0-9A-Z]{8}`)
+
+// IsRecoveryFile reports whether the entry with a path in files has the name or the content of a recovery file.
+func IsRecoveryFile(files fs.FS, path string, entry fs.DirEntry) bool {
+	const minSize, maxSize = 250, 64 << 10 // bytes, also in UTF-16 and with the largest certificates
+	if strings.HasPrefix(entry.Name(), RecoveryFile) {
+		return true
+	}
+	info, err := entry.Info()
+	if err != nil || !info.Mode().IsRegular() || info.Size() < minSize || info.Size() > maxSize {
+		return false
+	}
+	text, _ := fs.ReadFile(files, path)                                                         // A file that cannot be read is not copied either.
+	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) { // UTF-16
+		text = bytes.ReplaceAll(text, []byte{0}, nil)
+	}
+	return bytes.Contains(text, []byte("waypoint_recovery")) && secretKey.Match(text)
 }

@@ -43,10 +43,11 @@ func (l *lister) list(dir string, git []gitRules, ignored bool) error {
 	}
 	for _, entry := range entries {
 		name := path.Join(dir, entry.Name())
-		if entry.Name() == gitFolder || l.own.Has(entry) {
+		ignoredByGit, leftOut := l.rules.decide(name, entry.IsDir(), ignored, git)
+		mayBeSent := !leftOut || entry.IsDir() || l.rules.required[name]
+		if entry.Name() == gitFolder || mayBeSent && l.own.Has(l.root.FS(), name, entry) {
 			continue
 		}
-		ignoredByGit, leftOut := l.rules.decide(name, entry.IsDir(), ignored, git)
 		switch {
 		case leftOut && !entry.IsDir() && l.rules.required[name]:
 			l.needed = append(l.needed, name)

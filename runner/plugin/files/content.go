@@ -107,7 +107,7 @@ func write(ctx context.Context, w io.Writer, r *recipe, parents []*tar.Header) e
 			return err
 		}
 		isIgnored := relative != "." && rules.Match(filepath.ToSlash(relative), entry.IsDir()) == ignore.Ignored
-		if isIgnored || entry.Name() == gitDir || own.Has(entry) {
+		if isIgnored || entry.Name() == gitDir || own.Has(os.DirFS(filepath.Dir(file)), filepath.Base(file), entry) {
 			if entry.IsDir() {
 				return fs.SkipDir
 			}

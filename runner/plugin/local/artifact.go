@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 
@@ -51,7 +52,9 @@ type artifactFS struct {
 
 func (a artifactFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(a.ReadLinkFS, name)
-	isLeftOut := func(entry fs.DirEntry) bool { return entry.Type() == fs.ModeSocket || a.own.Has(entry) }
+	isLeftOut := func(entry fs.DirEntry) bool {
+		return entry.Type() == fs.ModeSocket || a.own.Has(a.ReadLinkFS, path.Join(name, entry.Name()), entry)
+	}
 	return slices.DeleteFunc(entries, isLeftOut), err
 }
 

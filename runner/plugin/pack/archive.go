@@ -141,7 +141,7 @@ func (s selection) list(dir, folder string, included bool, own statedir.Own) (na
 		name := path.Join(folder, entry.Name())
 		// A special file is, for example, the socket of a development server.
 		isSpecial := entry.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
-		isPrivate := entry.Name() == ".git" || own.Has(entry)
+		isPrivate := entry.Name() == ".git" || own.Has(os.DirFS(dir), name, entry)
 		if isSpecial || isPrivate || s.exclude.Match(name, entry.IsDir()) == ignore.Ignored {
 			continue
 		}

@@ -79,7 +79,7 @@ func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	}
 	text, _ := textfile.ReadRegular(file, maxIgnoreFile) // A file that cannot be read leaves nothing out.
 	rules := ignore.ParseDocker(string(text))
-	for _, own := range append(statedir.OwnPaths(), filepath.Join(context, statedir.RecoveryFile)) {
+	for _, own := range append(statedir.OwnPaths(), recoveryFilesIn(context)...) {
 		relative, err := filepath.Rel(withoutLinks(context), withoutLinks(own))
 		inContext := err == nil && filepath.IsLocal(relative) && mayExist(own)
 		if inContext && rules.Match(filepath.ToSlash(relative), true) != ignore.Ignored {
@@ -87,6 +87,17 @@ func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 				"add the line %s to %s\n", relative, file)
 		}
 	}
+}
+
+// recoveryFilesIn returns the paths of the recovery files in a directory, without its subdirectories.
+func recoveryFilesIn(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // The build reports a context that cannot be read.
+	for _, entry := range entries {
+		if !entry.IsDir() && statedir.IsRecoveryFile(os.DirFS(dir), entry.Name(), entry) {
+			paths = append(paths, filepath.Join(dir, entry.Name()))
+		}
+	}
+	return paths
 }
 
 func withoutLinks(path string) string {
