@@ -11,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 )
 
 // This file has the state machine's part in saving checkpoints in the cluster's bucket.
@@ -114,6 +115,7 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 	row.SavedAt = o.now
 	if o.active(nodeVersion7) {
 		markShrinking(o, row)
+		setTestIntervals(o, row)
 	}
 	state.Put(o.WriteTx, row)
 	endCopying(o, row)
@@ -172,6 +174,19 @@ func finishDatabases(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.
 		db.Bytes = request.GetDatabaseBytes()[db.GetName()]
 	}
 	return nil
+}
+
+// setTestIntervals lets the databases of a checkpoint be tested as often as their workspace, whose test counts for them.
+func setTestIntervals(o *op, c *checkpointpb.Checkpoint) {
+	every := backup.TestInterval(o.Bucket(), backup.Bytes(c))
+	for _, saved := range c.GetDatabases() {
+		db := proto.CloneOf(o.Database(saved.GetRecord().GetId()))
+		status := db.GetBackups().GetStatus()
+		if status != nil && saved.GetRepository() != nil && !proto.Equal(status.GetTestEvery(), every) {
+			status.TestEvery = every
+			state.Put(o.WriteTx, db)
+		}
+	}
 }
 
 func markPartial(row *checkpointpb.Checkpoint, failed string) {

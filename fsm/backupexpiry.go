@@ -3,6 +3,7 @@ package fsm
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -61,6 +62,9 @@ func expireRepository(o *op, ref state.WorkspaceRef, location string, keep time.
 		}
 		row := proto.CloneOf(c)
 		row.Partial = true
+		row.Missing = slices.DeleteFunc(row.Missing, func(m *checkpointpb.Missing) bool {
+			return m.GetPath() != "" && strings.HasSuffix(location, "/"+m.GetPath())
+		})
 		for _, v := range row.GetVolumes() {
 			if v.GetRepository().GetStore().Location() == location {
 				v.Repository, v.BackupId, v.Bytes = nil, "", 0
@@ -85,7 +89,7 @@ func expireRepository(o *op, ref state.WorkspaceRef, location string, keep time.
 func markShrinking(o *op, row *checkpointpb.Checkpoint) {
 	var earlier *checkpointpb.Checkpoint
 	for _, c := range o.OwnCheckpoints(row.GetProject(), row.GetWorkspace()) {
-		if !c.GetPartial() && c.GetTakenAt().AsTime().Before(row.GetTakenAt().AsTime()) {
+		if c.IsWhole() && c.GetTakenAt().AsTime().Before(row.GetTakenAt().AsTime()) {
 			earlier = c
 		}
 	}

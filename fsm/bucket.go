@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,32 +17,80 @@ import (
 
 // bucketSet gives the cluster a bucket, or changes how it is reached. With another folder, the backups begin anew.
 func bucketSet(o *op, c *commandpb.BucketSet) (*commandpb.Result, error) {
-	if c.GetSchedule() != nil && o.active(nodeVersion7) {
-		return setSchedule(o, c.GetSchedule())
-	}
-	given := c.GetSettings()
-	old := o.Bucket()
-	isNew := given.GetFolder() != old.GetFolder()
 	switch {
-	case given.GetFolder() == "" || given.GetStore().GetBucket() == "" || len(given.GetSealedSecrets()) == 0:
-		return nil, errs.New(errs.Invalid, "a bucket needs a name, a folder and secrets")
-	case old != nil && old.GetRecipient() != given.GetRecipient():
-		return nil, errs.New(errs.Conflict, "somebody has set up backups at the same time: repeat the command")
-	case isNew && (old.Restoring() || old.Trial()):
-		return nil, errs.New(errs.Conflict, "the cluster is being restored from %s: finish that first", old.Location())
+	case !o.active(nodeVersion7):
+		c = &commandpb.BucketSet{Settings: c.GetSettings()}
+	case c.GetSchedule() != nil:
+		return setSchedule(o, c.GetSchedule())
+	case c.GetClearMark():
+		return clearMark(o)
 	}
+	if err := checkBucketSet(o, c); err != nil {
+		return nil, err
+	}
+	given, old := c.GetSettings(), o.Bucket()
+	isNew := given.GetFolder() != old.GetFolder()
+	hasNewKey := c.GetReplacedRecipient() != ""
+	startsOver := isNew && (!hasNewKey || c.GetStartOver())
 	row := proto.CloneOf(old)
+	if startsOver {
+		row = &bucketpb.Settings{Schedule: old.GetSchedule(), EarlierRecipients: old.GetEarlierRecipients()}
+	} else if hasNewKey {
+		row.EarlierFolders = slices.Insert(row.EarlierFolders, 0, old.GetFolder())
+	}
+	if hasNewKey {
+		row.EarlierRecipients = append(slices.Clone(old.GetEarlierRecipients()), old.GetRecipient())
+	}
 	if isNew {
-		row = &bucketpb.Settings{Folder: given.GetFolder(), Recipient: given.GetRecipient(), CreatedAt: o.now}
-		row.Schedule = old.GetSchedule()
+		row.Folder, row.Recipient, row.CreatedAt = given.GetFolder(), given.GetRecipient(), o.now
+		row.Signed, row.Abandoned = o.active(nodeVersion7), nil
+	}
+	if given.GetStore().GetEndpoint() != old.GetStore().GetEndpoint() {
+		row.Audit = nil // A copy of the bucket may lack the newest objects.
 	}
 	row.Store = given.GetStore()
 	row.SealedSecrets = given.GetSealedSecrets()
 	state.Put(o.WriteTx, row)
 	moveDatabaseBackups(o)
-	if isNew {
+	if startsOver {
 		forgetSavedCheckpoints(o)
 	}
+	return done(row.GetFolder()), nil
+}
+
+func checkBucketSet(o *op, c *commandpb.BucketSet) error {
+	given, old := c.GetSettings(), o.Bucket()
+	isNew := given.GetFolder() != old.GetFolder()
+	hasNewKey := c.GetReplacedRecipient() != ""
+	switch {
+	case given.GetFolder() == "" || given.GetStore().GetBucket() == "" || len(given.GetSealedSecrets()) == 0:
+		return errs.New(errs.Invalid, "a bucket needs a name, a folder and secrets")
+	case (old != nil || hasNewKey) && old.GetRecipient() != cmp.Or(c.GetReplacedRecipient(), given.GetRecipient()):
+		return errs.New(errs.Conflict, "somebody has set up backups at the same time: repeat the command")
+	case isNew && (old.Restoring() || old.Trial()):
+		return errs.New(errs.Conflict, "the cluster is being restored from %s: finish that first", old.Location())
+	case hasNewKey && given.GetFolder() <= old.GetFolder():
+		return errs.New(errs.Conflict, "the clock of this computer is behind the time at which the cluster's folder was begun")
+	case hasNewKey && old.GetSuccessor() != nil:
+		return errs.New(errs.Conflict, "%s", o.SecondClusterProblem())
+	}
+	return nil
+}
+
+// clearMark lets a restored cluster and its original both do all their work.
+func clearMark(o *op) (*commandpb.Result, error) {
+	row := proto.CloneOf(o.Bucket())
+	switch {
+	case row.GetSuccessor() != nil:
+		row.ClearedFolder, row.Successor = row.GetSuccessor().GetFolder(), nil
+	case row.GetClearedFolder() != "":
+		return unchanged(row.GetFolder()), nil // A repetition must not go on to this cluster's own mark.
+	case row.GetRestore() != nil && !row.Trial():
+		row.Restore.MarkCleared, row.Restore.OriginalRuns = true, false
+	default:
+		return nil, errs.New(errs.NotFound, "this cluster has neither left a mark in a bucket, nor seen that of a restored one")
+	}
+	state.Put(o.WriteTx, row)
 	return done(row.GetFolder()), nil
 }
 
@@ -51,8 +100,9 @@ func setSchedule(o *op, given *bucketpb.Schedule) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Conflict, "%s", o.BucketObstacle())
 	}
 	row.Schedule = &bucketpb.Schedule{
-		Every:   cmp.Or(given.GetEvery(), row.GetSchedule().GetEvery()),
-		MinKeep: cmp.Or(given.GetMinKeep(), row.GetSchedule().GetMinKeep()),
+		Every:     cmp.Or(given.GetEvery(), row.GetSchedule().GetEvery()),
+		MinKeep:   cmp.Or(given.GetMinKeep(), row.GetSchedule().GetMinKeep()),
+		TestEvery: cmp.Or(given.GetTestEvery(), row.GetSchedule().GetTestEvery()),
 	}
 	state.Put(o.WriteTx, row)
 	return done(row.GetFolder()), nil
@@ -106,9 +156,25 @@ func restartBackups(o *op, row, old *databasepb.Database) {
 	if hadLocalBackups && row.GetSpec().GetStore().GetGateway() {
 		backups.LocalUntil = o.now
 	}
+	if o.active(nodeVersion7) {
+		backups.Earlier = earlierArchives(o, old)
+	}
 	backups.Status = &backuppb.Status{Since: o.now}
 	backups.FullAt = nil
 	backups.FirstAt = nil
+}
+
+// earlierArchives returns the repositories in the cluster's bucket that a database has had when it gets another one.
+func earlierArchives(o *op, db *databasepb.Database) []*databasepb.Archive {
+	list := slices.Clone(db.GetBackups().GetEarlier())
+	if db.GetBackups().GetFullAt() != nil {
+		list = append(list, &databasepb.Archive{DatabaseId: db.GetId(), Store: db.GetSpec().GetStore(), Until: o.now})
+	}
+	list = slices.DeleteFunc(list, func(a *databasepb.Archive) bool {
+		_, isReadable := o.Bucket().PlaceOf(a.GetStore())
+		return !isReadable
+	})
+	return list[max(0, len(list)-databasepb.MaxPredecessors):]
 }
 
 // checkOrigin refuses an origin in the cluster's bucket that belongs to another workspace, because the members get a

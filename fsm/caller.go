@@ -89,6 +89,9 @@ func (o *op) admitToken(id string) error {
 	if o.active(nodeVersion2) || token.GetKind() == authpb.TokenKind_TOKEN_KIND_ENTRYPOINT {
 		o.caller.scope = access.OfToken(token)
 	}
+	if o.active(nodeVersion7) {
+		o.caller.scope = o.caller.scope.WithTests(o.TestedWorkspace)
+	}
 	return nil
 }
 

@@ -187,6 +187,7 @@ func addMachineKinds(k kinds) {
 	add(k, nodeVersion6, patchCancel, aboutCluster)
 	add(k, nodeVersion6, patchAdvance, aboutCluster)
 	add(k, nodeVersion6, bucketSet, aboutCluster)
+	add(k, nodeVersion7, bucketReport, aboutCluster)
 }
 
 func addCopiesKinds(k kinds) {
@@ -204,6 +205,7 @@ func addCopiesKinds(k kinds) {
 	add(k, nodeVersion6, checkpointSaveVolume, aboutCallingJob)
 	add(k, nodeVersion6, checkpointFinish, aboutCallingJob)
 	add(k, nodeVersion6, checkpointsForget, aboutCluster)
+	add(k, nodeVersion7, checkpointsAudit, aboutAudit)
 	add(k, nodeVersion6, volumesLeaveOut, aboutCallingJob)
 	add(k, nodeVersion6, restoreTestSet, aboutRestoreTestSet)
 }

@@ -79,6 +79,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := admitToImport(o, c.GetSpec()); err != nil {
 		return nil, err
 	}
+	if o.active(nodeVersion7) {
+		row.TestedWorkspace = o.TestedWorkspace(c.GetSpec().GetProject(), c.GetSpec().GetWorkspace())
+	}
 	cancelForDestroy(o, row)
 	switch {
 	case o.caller.job != nil:

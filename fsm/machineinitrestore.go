@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -26,6 +27,10 @@ type Rebuild struct {
 	SealedSecrets []byte
 	Folder        string
 	Restore       *bucketpb.Restore
+	// Recipients are the public keys of the identities in the secrets, first that of the present one.
+	Recipients []string
+	// ReadAt, if set, is the time as of which the bucket was read. The new cluster goes on reading the old folders so.
+	ReadAt *timestamppb.Timestamp
 	// Identity, if set, replaces the cluster's ID, its certificate authority, and the secrets that it has.
 	Identity *commandpb.Bootstrap
 }
@@ -84,6 +89,11 @@ func (r Rebuild) beginFolder(o *op) {
 	row.EarlierFolders = slices.Insert(row.EarlierFolders, 0, row.GetFolder())
 	row.Folder = r.Folder
 	row.Restore = proto.CloneOf(r.Restore)
+	if len(r.Recipients) > 0 {
+		row.Recipient, row.EarlierRecipients = r.Recipients[0], r.Recipients[1:]
+	}
+	row.ReadAt = ReadTimes(o.Bucket(), r.ReadAt)
+	row.Abandoned, row.Audit, row.Successor, row.ClearedFolder = nil, nil, nil, ""
 	row.Manifests = &backuppb.Status{Since: r.Restore.GetStartedAt(), BackedUpAt: r.Restore.GetStateAt()}
 	row.ManifestCheckpoints = nil
 	for _, site := range r.Restore.GetSites() {
@@ -92,6 +102,17 @@ func (r Rebuild) beginFolder(o *op) {
 		}
 	}
 	state.Put(o.WriteTx, row)
+}
+
+// ReadTimes returns the times as of which a restore reads the folders of a lost cluster. The time may be nil.
+func ReadTimes(lost *bucketpb.Settings, at *timestamppb.Timestamp) map[string]*timestamppb.Timestamp {
+	times := map[string]*timestamppb.Timestamp{}
+	for _, folder := range append([]string{lost.GetFolder()}, lost.GetEarlierFolders()...) {
+		if folderAt := cmp.Or(lost.GetReadAt()[folder], at); folderAt != nil {
+			times[folder] = folderAt
+		}
+	}
+	return times
 }
 
 func replaceIdentity(o *op, identity *commandpb.Bootstrap) {

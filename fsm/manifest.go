@@ -26,6 +26,10 @@ func manifestReport(o *op, c *commandpb.ManifestReport) (*commandpb.Result, erro
 	} else {
 		row.Manifests.BackedUpAt = c.GetTakenAt()
 		row.ManifestCheckpoints = c.GetCheckpointIds()
+		row.Signed = o.active(nodeVersion7)
+	}
+	if o.active(nodeVersion7) {
+		renewGatewayKeys(o, row)
 	}
 	state.Put(o.WriteTx, row)
 	return done(), nil

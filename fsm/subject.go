@@ -132,7 +132,11 @@ func aboutNewJob(o *op, c *commandpb.JobSubmit) ([]subject, error) {
 	if c.GetSpec().GetOperation() == jobpb.Operation_OPERATION_SWARM {
 		return aboutRunners(o, c)
 	}
-	return append(changes(state.ObjectOf(&jobpb.Job{Spec: c.GetSpec()})), forkSource(c.GetSpec())...), nil
+	job := &jobpb.Job{Spec: c.GetSpec()}
+	if c.GetSpec().BeginsRehearsal() {
+		job.TestedWorkspace = c.GetSpec().GetFork().GetFrom()
+	}
+	return append(changes(state.ObjectOf(job)), forkSource(c.GetSpec())...), nil
 }
 
 // withID is a command about a row that must exist.

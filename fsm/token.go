@@ -70,6 +70,7 @@ func tokenRevoke(o *op, c *commandpb.TokenRevoke) (*commandpb.Result, error) {
 		return unchanged(c.GetId()), nil
 	}
 	disableTargets(o, func(t *notifypb.Target) bool { return ownsTarget(o, token, t) })
+	revokeGatewayKeys(o, token)
 	return done(c.GetId()), nil
 }
 

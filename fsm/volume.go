@@ -72,7 +72,7 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 // checkOwnSource keeps a limited token from recording somebody else's plain volume as that of a workspace. Its holder
 // can report anything from a runner of their own, and later jobs mount, back up and restore what the record names.
 func checkOwnSource(o *op, project, workspace, source string) error {
-	forbidden := allowance.Forbidden(o.Project(project).GetAllowances())
+	forbidden := allowance.Forbidden(o.AllowancesIn(project, workspace))
 	if source == "" || !o.hasLimitedToken() || !slices.Contains(forbidden, allowance.OtherVolumes) {
 		return nil
 	}

@@ -17,6 +17,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 	"waypoint/internal/access"
 	"waypoint/internal/shorten"
 )
@@ -194,6 +195,9 @@ func volumeReport(o *op, c *commandpb.VolumeReport) (*commandpb.Result, error) {
 	case jobpb.Operation_OPERATION_VOLUME_BACKUP:
 		b.Status.BackedUpAt = job.GetAssignedAt()
 		b.Contents = report.GetContents()
+		if b.GoesToBucket() && o.active(nodeVersion7) {
+			b.Status.TestEvery = backup.TestInterval(o.Bucket(), b.GetContents().GetBytes())
+		}
 		var keepers []*volumepb.Keeper
 		for _, host := range report.GetKeepers() {
 			keepers = append(keepers, &volumepb.Keeper{Host: host, BackedUpAt: job.GetAssignedAt()})

@@ -17,6 +17,8 @@ const (
 	fullEvery       = 7 * 24 * time.Hour
 	retryBackupWait = time.Minute
 	retryTestWait   = time.Hour // long, because each test restores all data
+	// retryRareTestWait takes its place for a database whose tests are rare, because they download much.
+	retryRareTestWait = 3 * 24 * time.Hour
 )
 
 // work is a command for a member, and the report that follows the command. A switchover has no report.
@@ -95,8 +97,13 @@ func dueTest(status *databasepb.Status, draining string, now time.Time) []work {
 	failedAt := backups.GetStatus().GetTestFailure().GetAt().AsTime()
 
 	hasBackup := backups.GetStatus().GetBackedUpAt() != nil
-	needed := hasBackup && (failedAt.After(testedAt) || now.Sub(testedAt) >= backup.TestEvery)
-	mayRetry := now.Sub(failedAt) >= retryTestWait
+	every := backup.TestEvery(backups.GetStatus())
+	needed := hasBackup && (failedAt.After(testedAt) || now.Sub(testedAt) >= every)
+	wait := retryTestWait
+	if every > backup.DefaultTestEvery {
+		wait = retryRareTestWait
+	}
+	mayRetry := now.Sub(failedAt) >= wait
 	requested := backups.GetTestsRequested() > backups.GetTestsAnswered()
 	if !requested && !(needed && mayRetry) {
 		return nil

@@ -23,11 +23,12 @@ import (
 
 // WorkspaceBackup is the state of a workspace's backups.
 type WorkspaceBackup struct {
-	Draft      *checkpointpb.Checkpoint // what the workspace has now
-	Saved      *checkpointpb.Checkpoint // its newest checkpoint that is saved as a whole, or nil
-	Partial    *checkpointpb.Checkpoint // its newest saved checkpoint if that is a partial one, or nil
-	Restorable *checkpointpb.Checkpoint // the checkpoint that the newest manifest names, or nil
-	Status     *backuppb.Status         // about Saved
+	Draft      *checkpointpb.Checkpoint   // what the workspace has now
+	Saved      *checkpointpb.Checkpoint   // its newest checkpoint that is saved as a whole, or nil
+	Partial    *checkpointpb.Checkpoint   // its newest saved checkpoint if that is a partial one, or nil
+	Restorable *checkpointpb.Checkpoint   // the checkpoint that the newest manifest names, or nil
+	Status     *backuppb.Status           // about Saved
+	Incomplete []*checkpointpb.Checkpoint // those of which the bucket has lost objects
 	Every      time.Duration
 	Covered    bool // the workspace has something that a backup saves
 	Changed    bool // it has releases or data that Saved lacks
@@ -68,6 +69,10 @@ func (tx *Tx) usedWorkspaces(p *projectpb.Project) (names []string) {
 func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 	b := &WorkspaceBackup{Draft: tx.DraftCheckpoint(project, workspace), Every: backup.Every(tx.Bucket())}
 	for _, c := range tx.OwnCheckpoints(project, workspace) {
+		if len(c.GetMissing()) > 0 {
+			b.Incomplete = append(b.Incomplete, c)
+			continue
+		}
 		if c.GetPartial() {
 			b.Partial = c
 			continue
@@ -93,6 +98,7 @@ func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 	test := tx.RestoreTest(project, workspace)
 	b.Status.TestedAt = test.GetPassedAt()
 	b.Status.TestFailure = test.GetFailure()
+	b.Status.TestEvery = backup.TestInterval(tx.Bucket(), backup.Bytes(b.Saved))
 	b.TestOff = test.GetOff()
 	slices.SortFunc(created, time.Time.Compare)
 	if b.Covered && created[0].After(b.Status.GetSince().AsTime()) {
@@ -271,8 +277,9 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if tx.BucketObstacle() != "" {
 		return ""
 	}
+	gone := backup.MissingProblem(b.Incomplete)
 	if obstacle := tx.Obstacle(WorkspaceOf(b.Draft), ActionBackUp).GetReason(); obstacle != "" || !b.Covered {
-		return obstacle
+		return cmp.Or(obstacle, gone)
 	}
 	var alarm string
 	if late := tx.WorkspaceAlarm(b, now); late.BackupLate {
@@ -291,7 +298,10 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if alarm == "" && b.Saved.GetLacksImages() {
 		return fmt.Sprintf(`its newest backup lacks an image: see "waypoint job watch %s"`, b.Saved.GetJobId())
 	}
-	return alarm
+	if alarm != "" && gone != "" {
+		return alarm + "; also, " + gone
+	}
+	return cmp.Or(alarm, gone)
 }
 
 // WorkspaceTestProblem says why the tests of a workspace's backups need attention, or returns "".

@@ -29,6 +29,15 @@ func (tx *Tx) IsTest(project, workspace string) bool {
 	return purpose == ForBackupTest || purpose == ForRehearsal
 }
 
+// TestedWorkspace returns the source of a workspace for which IsTest is true, and otherwise "".
+func (tx *Tx) TestedWorkspace(project, workspace string) string {
+	tx = tx.For(access.Everything())
+	if !tx.IsTest(project, workspace) {
+		return ""
+	}
+	return tx.Fork(project, workspace).GetFrom()
+}
+
 // TestFork returns the fork in which a backup is tested, or nil. A cluster has at most one.
 func (tx *Tx) TestFork() *projectpb.Fork {
 	for _, fork := range tx.Forks("") {
@@ -102,7 +111,7 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
 
 // DueTestObstacle says why a workspace whose backups are not proven cannot be tested now, or returns "".
 func (tx *Tx) DueTestObstacle(b *WorkspaceBackup, now time.Time) string {
-	isProven := b.Status.GetTestFailure() == nil && now.Sub(b.Status.GetTestedAt().AsTime()) < backup.TestEvery
+	isProven := b.Status.GetTestFailure() == nil && now.Sub(b.Status.GetTestedAt().AsTime()) < backup.TestEvery(b.Status)
 	if isProven || b.TestOff || !b.Covered || b.Restorable == nil {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/allowance"
 	"waypoint/protocol"
@@ -40,7 +41,12 @@ func (tx *Tx) Forbidden(runner *runnerpb.Runner, job *jobpb.Job) []string {
 	if !isConfined || (runner.GetLocal() && !isOthers) {
 		return nil
 	}
-	return allowance.Forbidden(tx.Project(spec.GetProject()).GetAllowances())
+	return allowance.Forbidden(tx.AllowancesIn(spec.GetProject(), spec.GetWorkspace()))
+}
+
+// AllowancesIn returns what a project is allowed in a workspace. A rehearsal or a test has what its source has.
+func (tx *Tx) AllowancesIn(project, workspace string) *projectpb.Allowances {
+	return allowance.In(tx.Project(project).GetAllowances(), cmp.Or(tx.TestedWorkspace(project, workspace), workspace))
 }
 
 // Enforces reports whether a runner keeps a job from what is forbidden, or need not. A runner before release 0.4 would
@@ -52,7 +58,7 @@ func (tx *Tx) Enforces(runner *runnerpb.Runner, job *jobpb.Job) bool {
 // WithholdsShared reports whether a token that is limited to workspaces gets only the marked ones of the values that
 // all workspaces share. That holds on its holder's own computer too. Previews have their own rule.
 func (tx *Tx) WithholdsShared(project, workspace string) bool {
-	forbidden := allowance.Forbidden(tx.Project(project).GetAllowances())
+	forbidden := allowance.Forbidden(tx.AllowancesIn(project, workspace))
 	return slices.Contains(forbidden, allowance.SharedValues) && tx.Preview(project, workspace) == nil
 }
 

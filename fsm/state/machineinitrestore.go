@@ -44,10 +44,10 @@ func (tx *Tx) siteToRestore(project *projectpb.Project, workspace string) *bucke
 		if isOfPredecessor && project.RestoreOf(workspace).GetCheckpointId() != c.GetId() {
 			break
 		}
-		if c.GetPartial() && len(site.LeftOut) == 0 {
+		if !c.IsWhole() && len(site.LeftOut) == 0 {
 			site.LeftOut = []string{"the newer data of the partial backup " + c.GetId()}
 		}
-		if c.GetSavedAt() != nil && !c.GetPartial() {
+		if c.GetSavedAt() != nil && c.IsWhole() {
 			site.CheckpointId, site.TakenAt = c.GetId(), c.GetTakenAt()
 			site.HasVolumes, site.HasDatabases = len(c.GetVolumes()) > 0, len(c.GetDatabases()) > 0
 			site.LeftOut = slices.Concat(c.GetLeftOut(), newerThan(c, has), site.LeftOut)

@@ -150,6 +150,17 @@ func ArchiveReaches(tx *Tx, db *databasepb.Database, at, now time.Time) bool {
 	return db.Keeps(at, now) || now.Sub(at) < DatabaseRetention(tx, db, now)
 }
 
+// IsBetweenArchives reports whether a time lies in the move of a database to its present repository. The repository before
+// may lack the last minutes, and the present one begins with its first backup.
+func IsBetweenArchives(db *databasepb.Database, at time.Time) bool {
+	const lastMinutes = 2 * time.Minute
+	earlier, firstAt := db.GetBackups().GetEarlier(), db.GetBackups().GetFirstAt()
+	if len(earlier) == 0 || at.Before(earlier[len(earlier)-1].GetUntil().AsTime().Add(-lastMinutes)) {
+		return false
+	}
+	return firstAt == nil || at.Before(firstAt.AsTime())
+}
+
 // AwaitsCopy reports whether the bucket should get a kept checkpoint, and can. The checkpoint may be nil. Plain volumes
 // and Redis have nothing of its instant, so a workspace with them has no such backups.
 func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {

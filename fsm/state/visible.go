@@ -94,7 +94,7 @@ func ObjectOf(row proto.Message) access.Object {
 		return ObjectOfScope(row.GetScope())
 	case *jobpb.Job:
 		spec := row.GetSpec()
-		return access.Object{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
+		return access.Object{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace(), Tested: row.GetTestedWorkspace()}
 	case *notifypb.HostOutbox:
 		return access.Object{Project: row.GetProject()}
 	case *notifypb.Target:

@@ -45,7 +45,7 @@ func (tx *Tx) DefaultBackups(p *projectpb.Project, v *deploymentpb.Volume) *volu
 	id := sha256.Sum256(fmt.Appendf(nil, "%d/%s", tx.Predecessor(project).NextGeneration(), v.GetId()))
 	name := fmt.Sprintf("%s-%x", v.GetName(), id[:12])
 	store := tx.Bucket().Repository(bucketpb.Volumes, project, workspace, name)
-	if place, _ := tx.Bucket().PlaceOf(store); place.Name != name {
+	if place, _ := tx.Bucket().PlaceOf(store); bucketpb.FirstPath(place.Name) != name {
 		return nil // The volume's name would lead to another folder.
 	}
 	b := &volumepb.Backups{
@@ -63,6 +63,7 @@ func (tx *Tx) DefaultBackups(p *projectpb.Project, v *deploymentpb.Volume) *volu
 	if saved := tx.CheckpointsWith(project, v); len(saved) > 0 {
 		newest := saved[len(saved)-1]
 		b.Status.BackedUpAt = newest.GetTakenAt()
+		b.Status.TestEvery = backup.TestInterval(tx.Bucket(), backup.Bytes(newest))
 		if passed := tx.RestoreTest(project, workspace).GetPassedAt(); passed.AsTime().After(saved[0].GetSavedAt().AsTime()) {
 			b.Status.TestedAt = passed
 		}
@@ -77,8 +78,9 @@ func (tx *Tx) DefaultBackups(p *projectpb.Project, v *deploymentpb.Volume) *volu
 
 // CheckpointsWith lists the saved checkpoints that have a volume in the cluster's bucket, oldest first.
 func (tx *Tx) CheckpointsWith(project string, v *deploymentpb.Volume) []*checkpointpb.Checkpoint {
+	isVolume := func(m *checkpointpb.Missing) bool { return m.GetVolume() == v.GetName() }
 	return slices.DeleteFunc(tx.OwnCheckpoints(project, v.GetWorkspace()), func(c *checkpointpb.Checkpoint) bool {
-		return !c.Volume(v.GetName()).GetRepository().GetStore().GetGateway()
+		return !c.Volume(v.GetName()).GetRepository().GetStore().GetGateway() || slices.ContainsFunc(c.GetMissing(), isVolume)
 	})
 }
 

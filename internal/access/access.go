@@ -19,6 +19,8 @@ import (
 // projects. Any other empty field stands for everything in the project.
 type Object struct {
 	Project, App, Workspace, Deployment string
+	// Tested is set for what outlives the fork of a rehearsal or a test. See Scope.WithTests.
+	Tested string
 }
 
 // Scope is what a caller may do, and where. The zero Scope allows nothing.
@@ -28,7 +30,8 @@ type Scope struct {
 	within []Object         // the objects to which the rights are limited; nil if they are not limited
 	former []string         // projects that the token was for until they were destroyed
 
-	workspaces Workspaces // of a user token; they limit the rights further
+	workspaces Workspaces                             // of a user token; they limit the rights further
+	tested     func(project, workspace string) string // see WithTests; may be nil
 }
 
 // Everything returns the scope of the servers themselves.
@@ -97,7 +100,7 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 	}
 	reads := right == policypb.Right_RIGHT_READ || right == policypb.Right_RIGHT_READ_SECRETS
 	if s.contains(o.inside) || reads && s.contains(o.concerns) {
-		return s.CheckWorkspace(o.Workspace)
+		return s.CheckWorkspace(s.decidingWorkspace(o))
 	}
 	if slices.Contains(s.former, o.Project) {
 		return errs.New(errs.PermissionDenied,
@@ -109,7 +112,7 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 
 // Sees reports whether the caller may know that the object exists.
 func (s Scope) Sees(o Object) bool {
-	inWorkspaces := o.Workspace == "" || s.workspaces.Has(o.Workspace)
+	inWorkspaces := o.Workspace == "" || s.workspaces.Has(s.decidingWorkspace(o))
 	return slices.Contains(s.rights, policypb.Right_RIGHT_READ) && s.contains(o.concerns) && inWorkspaces
 }
 

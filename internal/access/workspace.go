@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -74,6 +75,26 @@ func (s Scope) Workspaces() Workspaces { return s.workspaces }
 // LimitedToWorkspaces reports whether the caller is a user whose token is limited to workspaces.
 func (s Scope) LimitedToWorkspaces() bool { return len(s.workspaces) > 0 }
 
+// WithTests returns a scope in which the fork of a rehearsal or a test has the rights of its source, whatever its name.
+// That fork has the source's data and secrets. The function returns the source of such a fork, and otherwise "".
+func (s Scope) WithTests(tested func(project, workspace string) string) Scope {
+	s.tested = tested
+	return s
+}
+
+// decidingWorkspace returns the workspace that a token must have for an object.
+func (s Scope) decidingWorkspace(o Object) string {
+	if s.tested == nil || !s.LimitedToWorkspaces() || o.Workspace == "" {
+		return o.Workspace
+	}
+	return cmp.Or(o.Tested, s.tested(o.Project, o.Workspace), o.Workspace)
+}
+
+// CheckWorkspaceOf is CheckWorkspace for a workspace whose project is known.
+func (s Scope) CheckWorkspaceOf(project, name string) error {
+	return s.CheckWorkspace(s.decidingWorkspace(Object{Project: project, Workspace: name}))
+}
+
 // CheckWorkspace returns an error of kind PermissionDenied if a user's token is not for the workspace. The empty name
 // stands for what all workspaces share. The error does not tell whether the workspace exists.
 func (s Scope) CheckWorkspace(name string) error {
@@ -95,7 +116,7 @@ func (s Scope) coversWorkspaces(other Scope) bool {
 		return true
 	}
 	// The scope of a job names its workspace in its objects.
-	outside := func(o Object) bool { return !s.workspaces.Has(o.Workspace) }
+	outside := func(o Object) bool { return !s.workspaces.Has(s.decidingWorkspace(o)) }
 	return len(other.within) > 0 && !slices.ContainsFunc(other.within, outside)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 )
 
 // These are the names of the allowances. They are stored, and users type them.
@@ -65,6 +66,38 @@ func DescribeConfined(project *projectpb.Project) string {
 		return "previews and limited tokens are not confined (as before release 0.4)"
 	}
 	return ""
+}
+
+// In returns what a project is allowed in a workspace.
+func In(has *projectpb.Allowances, workspace string) *projectpb.Allowances {
+	if len(has.GetLimited()) == 0 {
+		return has
+	}
+	names := slices.Clone(has.GetNames())
+	for _, limited := range has.GetLimited() {
+		if len(limited.GetWorkspaces()) > 0 && access.Workspaces(limited.GetWorkspaces()).Has(workspace) {
+			names = append(names, limited.GetName())
+		}
+	}
+	return &projectpb.Allowances{Names: Missing(names, nil), Confines: has.GetConfines()}
+}
+
+// Describe returns a text such as "devices, privileged (only in default)", or "" if a project is allowed nothing.
+func Describe(has *projectpb.Allowances) string {
+	texts := slices.Clone(has.Granted())
+	for _, limited := range has.GetLimited() {
+		texts = append(texts, fmt.Sprintf("%s (only in %s)", limited.GetName(), access.Workspaces(limited.GetWorkspaces())))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// NamesIn returns the names of all allowances that a request gives or takes.
+func NamesIn(request *projectpb.AllowRequest) []string {
+	names := slices.Concat(request.GetAllow(), request.GetDeny())
+	for _, limited := range slices.Concat(request.GetAllowIn(), request.GetDenyIn()) {
+		names = append(names, limited.GetName())
+	}
+	return names
 }
 
 // AnyOfConfined reports whether any of the names is in OfConfined.
