@@ -57,6 +57,7 @@ type Agent struct {
 	appPorts       *edge.Ports // nil if the node serves no URLs
 	links          *link.Pool  // connects the edge to the writers of volumes
 	dnsProvider    *provider.Provider
+	lookedForMark  chan struct{} // closed once this node, as the leader, has looked for a restored cluster in the bucket
 	hostnames      *rpchostname.Service
 	uploads        *uploads.Store
 	images         *rpcimage.Service
@@ -276,6 +277,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("restarts", func(context.Context) error { return a.restarts.Run(sessions) })
 	group.Go("archives", func(context.Context) error { return a.archives.Run(sessions) })
 	group.Go("databases", func(context.Context) error { return a.maintainDatabases(sessions) })
+	group.Go("downloads", func(context.Context) error { return a.reportDownloads(sessions) })
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })
 	group.Go("activity", func(context.Context) error { return unlessCanceled(a.activity.Run(sessions)) })
 	group.Go("images", func(context.Context) error { return a.images.Run(sessions) })

@@ -183,14 +183,14 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 		Now:      now,
 		Logger:   a.logger.Named("certs"),
 	})
-	a.afterRestore("certificates", certificates.Run)
+	a.unlessReplaced("certificates", certificates.Run)
 
 	polls := poll.New(poll.Config{Store: store, Open: keyring.Open, Logger: a.logger.Named("git")})
-	a.afterRestore("repositories", polls.Run)
+	a.unlessReplaced("repositories", polls.Run)
 
 	previewTasks := previews.Tasks{Store: store, Open: keyring.Open, Now: now, Logger: a.logger.Named("previews")}
-	a.afterRestore("pull requests", previewTasks.Compare)
-	a.afterRestore("previews", previewTasks.Advance)
+	a.unlessReplaced("pull requests", previewTasks.Compare)
+	a.unlessReplaced("previews", previewTasks.Advance)
 
 	restarts := rollout.New(rollout.Config{
 		Timing: cfg.Restarts,
@@ -204,16 +204,16 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 
 	backupScheduler := backups.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
 	a.afterRestore("volumes", backupScheduler.Run)
-	a.afterRestore("images", outdated.Scheduler{Store: store, Now: now, Logger: a.logger.Named("images")}.Run)
+	a.unlessReplaced("images", outdated.Scheduler{Store: store, Now: now, Logger: a.logger.Named("images")}.Run)
 
 	pruner := layers.Pruner{Store: store, Client: a.bucket.Client, Logger: a.logger.Named("layers")}
 	a.whileLeader("layers", pruner.Run)
 
 	a.lookAfterCopies(store)
-	a.lookAfterManifests(store)
+	a.lookAfterBucket(store)
 
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
-	a.afterRestore("schedules", scheduler.Run)
+	a.unlessReplaced("schedules", scheduler.Run)
 
 	a.afterRestore("notifications", a.newNotifier(store).Run)
 }
@@ -341,7 +341,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Peer:    peer,
 			Logger:  a.logger.Named("upload"),
 		}),
-		rpcbackup.New(rpcbackup.Config{State: replicated, Now: now}),
+		rpcbackup.New(rpcbackup.Config{State: replicated, Check: a.bucket.Check, Now: now}),
 		rpchistory.New(rpchistory.Config{State: replicated, Now: now}),
 		rpcvolume.New(rpcvolume.Config{
 			State:   replicated,

@@ -1,12 +1,17 @@
 package agent
 
 import (
+	"context"
 	"encoding/pem"
 	"net/http"
+	"time"
 
+	"waypoint/api/commandpb"
 	"waypoint/database/lock"
 	"waypoint/fsm/state"
 	"waypoint/internal/bucket/gateway"
+	"waypoint/internal/ids"
+	"waypoint/internal/task"
 	rpcbucket "waypoint/rpc/bucket"
 )
 
@@ -38,4 +43,31 @@ func newBucketAccess(a *Agent) *rpcbucket.Access {
 func withGateway(routes http.Handler, access *rpcbucket.Access, store *state.Store) http.Handler {
 	current := func() (*gateway.Bucket, error) { return access.Open(store.Read()) }
 	return gateway.New(current).Before(routes)
+}
+
+// reportDownloads adds what this node reads from the bucket to the cluster's record, until ctx ends.
+func (a *Agent) reportDownloads(ctx context.Context) error {
+	const (
+		lookEvery = 10 * time.Second
+		// Small amounts are reported less often, because the looks at the bucket never stop.
+		smallBytes, smallEvery = 16 << 20, time.Hour
+	)
+	var reported uint64
+	var reportedAt time.Time
+	for task.Sleep(ctx, lookEvery) == nil {
+		bytes := a.bucket.Downloaded.Load() - reported
+		isDue := bytes >= smallBytes || bytes > 0 && time.Since(reportedAt) >= smallEvery
+		if !isDue || a.node.Store.Meta().NodeVersion < 7 {
+			continue
+		}
+		_, err := a.cluster.Consensus.Apply(ctx, &commandpb.Command{
+			RequestId: ids.At(a.node.Now()),
+			TokenId:   commandpb.NodeTokenID(a.node.ID),
+			Kind:      &commandpb.Command_BucketReport{BucketReport: &commandpb.BucketReport{DownloadedBytes: bytes}},
+		})
+		if err == nil {
+			reported, reportedAt = reported+bytes, time.Now()
+		}
+	}
+	return nil
 }

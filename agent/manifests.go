@@ -1,19 +1,31 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
+	"sync"
 
 	"waypoint/agent/leader"
+	"waypoint/agent/leader/audits"
 	"waypoint/agent/leader/manifests"
+	"waypoint/agent/leader/marks"
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/archive"
+	"waypoint/internal/task"
 	"waypoint/version"
 )
 
-// lookAfterManifests registers the task that saves the cluster's state in its bucket.
-func (a *Agent) lookAfterManifests(store *state.Store) {
+// lookAfterBucket registers the tasks that save the cluster's state in its bucket, and that watch the bucket.
+func (a *Agent) lookAfterBucket(store *state.Store) {
 	c := a.cluster
+	now := c.Consensus.Clock.Now
+	logger := a.logger.Named("bucket")
+	a.lookedForMark = make(chan struct{})
+	looked := sync.OnceFunc(func() { close(a.lookedForMark) })
+	a.whileLeader("marks", marks.Task{Store: store, Client: a.bucket.Client, Now: now, Looked: looked, Logger: logger}.Run)
+	a.whileLeader("audits", audits.Task{Store: store, Client: a.bucket.Client, Checker: &a.bucket.Checker, Now: now, Logger: logger}.Run)
 	a.whileLeader("manifests", manifests.Task{
 		Store:  store,
 		Client: a.bucket.Client,
@@ -21,7 +33,7 @@ func (a *Agent) lookAfterManifests(store *state.Store) {
 			return archive.Write(w, snapshot, c.Consensus.Replica.Raft.CurrentTerm(), version.Build())
 		},
 		Keyring: c.Secrets.Keyring.Marshal,
-		Now:     c.Consensus.Clock.Now,
+		Now:     now,
 		Logger:  a.logger.Named("manifests"),
 	}.Run)
 }
@@ -40,4 +52,36 @@ func (a *Agent) afterRestore(name string, run func(context.Context, leader.Term)
 			}
 		}
 	})
+}
+
+// unlessReplaced is afterRestore for a task that two clusters must not both run. The task ends while the bucket has the
+// mark of a cluster that was restored from this one.
+func (a *Agent) unlessReplaced(name string, run func(context.Context, leader.Term) error) {
+	a.afterRestore(name, func(ctx context.Context, term leader.Term) error {
+		select {
+		case <-a.lookedForMark:
+		case <-ctx.Done():
+		}
+		for a.awaitReplaced(ctx, false) == nil {
+			errReplaced := errors.New("the cluster has been replaced")
+			work := func(ctx context.Context) error { return run(ctx, term) }
+			watch := func(ctx context.Context) error { return cmp.Or(a.awaitReplaced(ctx, true), errReplaced) }
+			if err := task.Run(ctx, work, watch); !errors.Is(err, errReplaced) {
+				return err
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// awaitReplaced waits until the cluster has been replaced, or until it has not.
+func (a *Agent) awaitReplaced(ctx context.Context, wanted bool) error {
+	for ctx.Err() == nil {
+		watch := state.NewWatchSet()
+		if isReplaced := a.node.Store.Read().Watch(watch).Bucket().GetSuccessor() != nil; isReplaced == wanted {
+			break
+		}
+		_ = watch.Wait(ctx)
+	}
+	return ctx.Err()
 }

@@ -111,7 +111,7 @@ func (a *Agent) newDNSProvider(settings provider.Settings, store *state.Store) {
 	a.cluster.Self.DnsProvider = settings.Public()
 	a.dnsProvider = provider.New(settings, store, a.logger.Named("dns"))
 	if settings.Provider != "" {
-		a.afterRestore("DNS provider", a.dnsProvider.Run)
+		a.unlessReplaced("DNS provider", a.dnsProvider.Run)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package backup serves the backups of workspaces in the cluster's bucket: it records that a checkpoint is saved, and
-// says what can be restored. It must not reach the bucket itself, nor know how checkpoints are taken or saved.
+// says what can be restored. It must not know how the bucket is reached, nor how checkpoints are taken or saved.
 package backup
 
 import (
@@ -13,6 +13,8 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/audit"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -20,6 +22,8 @@ import (
 // Config holds the dependencies of the service.
 type Config struct {
 	State *call.State
+	// Check returns which objects of checkpoints the bucket lacks.
+	Check func(context.Context, *state.Tx, []*checkpointpb.Checkpoint) (audit.Findings, error)
 	Now   func() time.Time // the cluster's time
 }
 
@@ -50,7 +54,15 @@ func (s *Service) Status(ctx context.Context, req *checkpointpb.StatusRequest) (
 		Location:        tx.Bucket().Location(),
 		ManifestAt:      tx.Bucket().GetManifests().GetBackedUpAt(),
 		ManifestFailure: tx.Bucket().GetManifests().UnresolvedFailure(),
-		Problem:         cmp.Or(tx.BucketObstacle(), tx.ManifestProblem(now)),
+		Problem:         cmp.Or(tx.SecondClusterProblem(), tx.BucketObstacle(), tx.ManifestProblem(now)),
+		CheckedAt:       tx.Bucket().GetAudit().GetCheckedAt(),
+		StoredBytes:     tx.Bucket().GetAudit().GetStoredBytes(),
+	}
+	if req.GetProject() == "" {
+		answer.Problem = cmp.Or(answer.GetProblem(), tx.AuditProblem(now))
+	}
+	for _, d := range state.RecentDownloads(tx.Bucket(), now) {
+		answer.DownloadedBytes += d.GetBytes()
 	}
 	for _, b := range tx.WorkspaceBackups(req.GetProject()) {
 		w := describe(tx, b, now)
@@ -119,6 +131,11 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 		return nil, err
 	}
 	forgotten := savedIDs(before, req.GetIds())
+	for _, c := range before.Checkpoints("", "") {
+		if req.GetIncomplete() && len(c.GetMissing()) > 0 && !slices.Contains(forgotten, c.GetId()) {
+			forgotten = append(forgotten, c.GetId())
+		}
+	}
 	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: &commandpb.CheckpointsForget{Ids: forgotten}}
 	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
@@ -131,15 +148,14 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 	var unused []string
 	for _, id := range forgotten {
 		for _, store := range before.Checkpoint(id).Stores() {
-			// The cluster of an earlier folder may still be alive.
 			place, isInBucket := after.Bucket().PlaceOf(store)
-			if isInBucket && place.Folder == after.Bucket().GetFolder() && !used[store.Location()] {
+			if isInBucket && bucket.IsOwnFolder(after.Bucket(), place.Folder) && !used[store.Location()] {
 				unused = append(unused, store.Location())
 			}
 		}
 	}
 	slices.Sort(unused)
-	return &checkpointpb.ForgetResponse{Unused: slices.Compact(unused)}, nil
+	return &checkpointpb.ForgetResponse{Unused: slices.Compact(unused), Ids: forgotten}, nil
 }
 
 // savedIDs replaces the IDs that users see for the copies of kept checkpoints by those of the copies.

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 
@@ -8,9 +9,11 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/audit"
 	"waypoint/internal/bucket/gateway"
 )
 
@@ -19,6 +22,9 @@ type Access struct {
 	Keyring Keyring
 	// Gateway returns the host:port of a gateway, or "" if there is none, and the PEM certificates that verify it.
 	Gateway func(*state.Tx) (addr, ca string)
+
+	Checker    audit.Checker
+	Downloaded atomic.Uint64 // counts the bytes that this server has read from the bucket
 
 	last atomic.Pointer[gateway.Bucket] // keeps the connections to the store while the settings stay the same
 }
@@ -41,6 +47,8 @@ func (a *Access) Open(tx *state.Tx) (*gateway.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	client.ReadAsOf(bucket.Times(settings.GetReadAt()))
+	client.CountDownloads(&a.Downloaded)
 	opened := &gateway.Bucket{Settings: settings, Secrets: secrets, Client: client}
 	a.last.Store(opened)
 	return opened, nil
@@ -53,6 +61,15 @@ func (a *Access) Client(tx *state.Tx) (*bucket.Client, error) {
 		return nil, err
 	}
 	return opened.Client, nil
+}
+
+// Check returns which objects of checkpoints the bucket lacks.
+func (a *Access) Check(ctx context.Context, tx *state.Tx, list []*checkpointpb.Checkpoint) (audit.Findings, error) {
+	client, err := a.Client(tx)
+	if err != nil {
+		return nil, err
+	}
+	return a.Checker.Check(ctx, client, tx.Bucket(), list)
 }
 
 // Grant returns a store with all that restic or pgBackRest need for a repository in the cluster's bucket. It returns

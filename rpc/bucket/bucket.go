@@ -45,6 +45,9 @@ func (s *Service) Get(ctx context.Context, _ *bucketpb.GetRequest) (*bucketpb.Ge
 	if settings != nil && !call.From(ctx).Scope.All() {
 		// These fields can name other projects.
 		settings.Manifests = nil
+		if audit := settings.GetAudit(); audit != nil {
+			audit.Failure = nil
+		}
 		if restore := settings.GetRestore(); restore != nil {
 			restore.Sites = nil
 		}

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,7 +21,7 @@ import (
 const (
 	// bucketVersion is the version of the node protocol from which all servers have a gateway.
 	bucketVersion = 6
-	// scheduleVersion is the version from which all servers know the bucket's schedule.
+	// scheduleVersion is the version from which all servers know the bucket's schedule, new keys and marks.
 	scheduleVersion = 7
 	// tryTimeout limits all requests with which Setup tries a store.
 	tryTimeout = 20 * time.Second
@@ -32,11 +33,12 @@ func (s *Service) Setup(ctx context.Context, req *bucketpb.SetupRequest) (*bucke
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkSetup(tx, req); err != nil {
+	old, err := s.secretsOf(tx.Bucket())
+	if err != nil {
 		return nil, err
 	}
-	secrets, err := s.keepIdentity(tx.Bucket(), req.GetSecrets())
-	if err != nil {
+	req = completeRequest(req, tx.Bucket(), old)
+	if err := s.checkSetup(tx, req); err != nil {
 		return nil, err
 	}
 	trying, cancel := context.WithTimeoutCause(ctx, tryTimeout, fmt.Errorf("no answer within %s", tryTimeout))
@@ -45,6 +47,7 @@ func (s *Service) Setup(ctx context.Context, req *bucketpb.SetupRequest) (*bucke
 	if err != nil {
 		return nil, err
 	}
+	secrets := nextSecrets(old, req, folder)
 	client, err := bucket.New(req.GetStore(), secrets, folder)
 	if err != nil {
 		return nil, err
@@ -52,14 +55,45 @@ func (s *Service) Setup(ctx context.Context, req *bucketpb.SetupRequest) (*bucke
 	if err := client.Try(trying); err != nil {
 		return nil, unusable(err)
 	}
-	versioning := client.Versioning(trying)
-
-	settings := &bucketpb.Settings{Store: req.GetStore().Public(), Folder: folder, Recipient: client.Recipient()}
-	if err := s.record(ctx, settings, secrets); err != nil {
+	answer := &bucketpb.SetupResponse{Versioning: client.Versioning(trying)}
+	if answer.GetVersioning() != bucketpb.Versioning_VERSIONING_OFF {
+		answer.VersionDeletion = client.TryVersionDeletion(trying)
+	}
+	command := &commandpb.BucketSet{
+		Settings:  &bucketpb.Settings{Store: req.GetStore().Public(), Folder: folder, Recipient: client.Recipient()},
+		StartOver: req.GetStartOver(),
+	}
+	if req.GetNewKey() {
+		command.ReplacedRecipient = tx.Bucket().GetRecipient()
+	}
+	if err := s.record(ctx, command, secrets); err != nil {
 		return nil, err
 	}
 	recorded, err := s.Get(ctx, &bucketpb.GetRequest{})
-	return &bucketpb.SetupResponse{Settings: recorded.GetSettings(), Versioning: versioning}, err
+	answer.Settings = recorded.GetSettings()
+	return answer, err
+}
+
+// secretsOf returns nil if the cluster has no bucket.
+func (s *Service) secretsOf(settings *bucketpb.Settings) (*bucketpb.Secrets, error) {
+	if settings == nil {
+		return nil, nil
+	}
+	return openSecrets(s.cfg.Access.Keyring, settings)
+}
+
+// completeRequest returns a copy of a request with what that leaves to the cluster. A key is no longer new if it is the
+// cluster's first one, or if an earlier attempt of the same call has set it.
+func completeRequest(req *bucketpb.SetupRequest, settings *bucketpb.Settings, old *bucketpb.Secrets) *bucketpb.SetupRequest {
+	req = proto.CloneOf(req)
+	if req.GetNewKey() && req.GetStore() == nil && old != nil {
+		req.Store = settings.GetStore()
+		req.Secrets = &bucketpb.Secrets{
+			AccessKeyId: old.GetAccessKeyId(), SecretAccessKey: old.GetSecretAccessKey(), Identity: req.GetSecrets().GetIdentity(),
+		}
+	}
+	req.NewKey = req.GetNewKey() && old != nil && old.GetIdentity() != req.GetSecrets().GetIdentity()
+	return req
 }
 
 func (s *Service) checkSetup(tx *state.Tx, req *bucketpb.SetupRequest) error {
@@ -68,6 +102,10 @@ func (s *Service) checkSetup(tx *state.Tx, req *bucketpb.SetupRequest) error {
 	case tx.Meta().NodeVersion < bucketVersion:
 		return errs.New(errs.Unimplemented,
 			`the cluster's bucket needs release 0.4 on all servers: see "waypoint operator upgrade check"`)
+	case req.GetNewKey() && tx.Meta().NodeVersion < scheduleVersion:
+		return errNeedsUpgrade()
+	case req.GetStore() == nil:
+		return errs.New(errs.NotFound, `the cluster has no bucket: run "waypoint backup setup s3://BUCKET/PATH"`)
 	case gatewayAddr == "":
 		return errNoGateway()
 	case tx.Bucket().Trial():
@@ -78,22 +116,25 @@ func (s *Service) checkSetup(tx *state.Tx, req *bucketpb.SetupRequest) error {
 	return backup.CheckStore(req.GetStore())
 }
 
-// keepIdentity returns the given secrets with the cluster's identity if it has one, so that recovery files stay valid.
-func (s *Service) keepIdentity(old *bucketpb.Settings, given *bucketpb.Secrets) (*bucketpb.Secrets, error) {
-	if old == nil {
-		return given, nil
+// nextSecrets returns the secrets for a folder. The cluster keeps its identity unless the request replaces it, so that
+// recovery files stay valid.
+func nextSecrets(old *bucketpb.Secrets, req *bucketpb.SetupRequest, folder string) *bucketpb.Secrets {
+	given := req.GetSecrets()
+	next := &bucketpb.Secrets{
+		AccessKeyId:     given.GetAccessKeyId(),
+		SecretAccessKey: given.GetSecretAccessKey(),
+		Identity:        cmp.Or(old.GetIdentity(), given.GetIdentity()),
+		Earlier:         old.GetEarlier(),
 	}
-	secrets, err := openSecrets(s.cfg.Access.Keyring, old)
-	if err != nil {
-		return nil, err
+	if req.GetNewKey() {
+		next.Earlier = append(next.Earlier, &bucketpb.EarlierIdentity{Identity: old.GetIdentity(), NextFolder: folder})
+		next.Identity = given.GetIdentity()
 	}
-	secrets.AccessKeyId = given.GetAccessKeyId()
-	secrets.SecretAccessKey = given.GetSecretAccessKey()
-	return secrets, nil
+	return next
 }
 
-// chooseFolder returns the cluster's folder if the store has the backups so far, and otherwise a new one. It asks the
-// store, because another endpoint may lead to the same bucket, and the same endpoint to an emptied one.
+// chooseFolder returns the cluster's folder if the store has the backups so far and the key stays, and otherwise a new one.
+// It asks the store, because another endpoint may lead to the same bucket, and the same endpoint to an emptied one.
 func chooseFolder(ctx context.Context, old *bucketpb.Settings, req *bucketpb.SetupRequest) (string, error) {
 	reader, err := bucket.New(req.GetStore(), req.GetSecrets(), "")
 	if err != nil {
@@ -106,7 +147,7 @@ func chooseFolder(ctx context.Context, old *bucketpb.Settings, req *bucketpb.Set
 	location := req.GetStore().Location()
 	hasBackups := location == old.Location() && slices.ContainsFunc(folders, old.HasFolder)
 	switch {
-	case old == nil || req.GetStartOver():
+	case old == nil || req.GetStartOver() || hasBackups && req.GetNewKey():
 		return call.ID(ctx, 0), nil
 	case hasBackups:
 		return old.GetFolder(), nil
@@ -121,29 +162,42 @@ func unusable(err error) error {
 	return errs.New(errs.Invalid, "the servers cannot use the store: %w", err)
 }
 
-func (s *Service) record(ctx context.Context, settings *bucketpb.Settings, secrets *bucketpb.Secrets) error {
+func (s *Service) record(ctx context.Context, command *commandpb.BucketSet, secrets *bucketpb.Secrets) error {
 	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(secrets)
 	if err != nil {
 		return err
 	}
-	settings.SealedSecrets, err = s.cfg.Access.Keyring.Seal(plain, state.BucketAAD(), call.From(ctx).RequestID)
+	command.Settings.SealedSecrets, err = s.cfg.Access.Keyring.Seal(plain, state.BucketAAD(), call.From(ctx).RequestID)
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: &commandpb.BucketSet{Settings: settings}})
+	_, err = s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: command})
 	return err
 }
 
-// SetSchedule changes how often backups are made, or how long they are kept at least.
+// SetSchedule changes how often backups are made and tested, or how long they are kept at least.
 func (s *Service) SetSchedule(ctx context.Context, req *bucketpb.Schedule) (*bucketpb.GetResponse, error) {
 	if err := backup.CheckSchedule(req); err != nil {
 		return nil, err
 	}
+	return s.change(ctx, &commandpb.BucketSet{Schedule: req})
+}
+
+// ClearMark lets a restored cluster and its original both do all their work.
+func (s *Service) ClearMark(ctx context.Context, _ *bucketpb.ClearMarkRequest) (*bucketpb.GetResponse, error) {
+	return s.change(ctx, &commandpb.BucketSet{ClearMark: true})
+}
+
+func (s *Service) change(ctx context.Context, command *commandpb.BucketSet) (*bucketpb.GetResponse, error) {
 	if s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < scheduleVersion {
-		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+		return nil, errNeedsUpgrade()
 	}
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: &commandpb.BucketSet{Schedule: req}}); err != nil {
+	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_BucketSet{BucketSet: command}); err != nil {
 		return nil, err
 	}
 	return s.Get(ctx, &bucketpb.GetRequest{})
+}
+
+func errNeedsUpgrade() error {
+	return errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
 }

@@ -41,6 +41,9 @@ func (p *planner) archiveAt(name string, at time.Time) (*databasepb.Database, ti
 		if !hasServed || !hasBackups || at.Before(since) || !state.ArchiveReaches(p.tx, db, at, p.now) {
 			continue
 		}
+		if state.IsBetweenArchives(db, at) {
+			return nil, at
+		}
 		if earlier := db.GetSpec().GetOrigin().GetPredecessors(); len(earlier) > 0 {
 			end := earlier[len(earlier)-1].GetUntil().AsTime()
 			if at.After(end) && at.Before(db.GetCreatedAt().AsTime()) {

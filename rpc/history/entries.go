@@ -12,6 +12,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/historypb"
 	"waypoint/fsm/state"
+	"waypoint/internal/backup"
 )
 
 // This file joins the checkpoints and the snapshots of a workspace into one list.
@@ -84,6 +85,7 @@ func load(tx *state.Tx, ref state.WorkspaceRef, isAdmin bool, now time.Time) *wo
 func (w *workspace) describe(e *entry) {
 	e.OnMachines = e.kept != nil || len(e.snapshots) > 0
 	e.InBucket = e.saved != nil
+	e.Gone = len(e.saved.GetMissing()) > 0
 	w.listParts(e)
 	c := cmp.Or(e.kept, e.saved)
 	if c == nil {
@@ -105,6 +107,8 @@ func (w *workspace) describe(e *entry) {
 	switch {
 	case e.kept != nil && e.GetObstacle() == "":
 		e.whole = e.kept
+	case len(e.saved.GetMissing()) > 0:
+		e.Obstacle = "the bucket has lost objects of it"
 	case e.saved != nil:
 		e.whole = e.saved
 		e.Obstacle = ""
@@ -117,7 +121,8 @@ func (w *workspace) listParts(e *entry) {
 	for name := range e.snapshots {
 		volumes = append(volumes, name)
 	}
-	for _, v := range e.saved.GetVolumes() {
+	savedVolumes, savedDatabases := backup.WithoutMissing(e.saved)
+	for _, v := range savedVolumes {
 		if v.GetBackupId() != "" {
 			volumes = append(volumes, v.GetName())
 		}
@@ -132,7 +137,8 @@ func (w *workspace) listParts(e *entry) {
 		e.Bytes += cmp.Or(e.saved.Volume(name).GetBytes(), e.kept.Volume(name).GetBytes())
 	}
 	for _, db := range cmp.Or(e.saved, e.kept).GetDatabases() {
-		if db.GetRepository() != nil || w.keepsDatabase(e, db.GetName()) {
+		isLost := e.saved != nil && !slices.Contains(savedDatabases, db) // The machines need the same archive.
+		if !isLost && (db.GetRepository() != nil || w.keepsDatabase(e, db.GetName())) {
 			e.Databases = append(e.Databases, db.GetName())
 			e.Bytes += db.GetBytes()
 		}
@@ -222,6 +228,9 @@ func occasionOf(b *historypb.Backup, change *checkpointpb.Kept) string {
 
 // notesOn says what is unusual about a backup. Both arguments may be nil.
 func notesOn(saved *checkpointpb.Checkpoint, change *checkpointpb.Kept) (notes []string) {
+	if missing := saved.GetMissing(); len(missing) > 0 {
+		notes = append(notes, "missing: "+backup.DescribeMissing(missing))
+	}
 	if saved.GetPartial() {
 		notes = append(notes, "partial: it lacks "+strings.Join(saved.GetLeftOut(), ", "))
 	}

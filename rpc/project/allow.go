@@ -8,6 +8,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/allowance"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
@@ -18,17 +19,20 @@ func (s *Service) Allow(ctx context.Context, req *projectpb.AllowRequest) (*proj
 	if err := names.Check("project", req.GetProject()); err != nil {
 		return nil, err
 	}
-	if err := allowance.Check(slices.Concat(req.GetAllow(), req.GetDeny())); err != nil {
+	if err := allowance.Check(allowance.NamesIn(req)); err != nil {
 		return nil, errs.New(errs.Invalid, "%w", err)
 	}
-	isNew := allowance.AnyOfConfined(slices.Concat(req.GetAllow(), req.GetDeny()))
+	if err := s.checkLimited(ctx, req); err != nil {
+		return nil, err
+	}
+	isNew := allowance.AnyOfConfined(allowance.NamesIn(req))
 	if isNew && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
 		return nil, errs.New(errs.Conflict, "the allowances of confined jobs need release 0.4 on all servers: "+
 			`see "waypoint operator upgrade check"`)
 	}
 	call.From(ctx).Note("project", req.GetProject())
-	call.From(ctx).Note("allow", strings.Join(req.GetAllow(), ","))
-	call.From(ctx).Note("deny", strings.Join(req.GetDeny(), ","))
+	call.From(ctx).Note("allow", describeChange(req.GetAllow(), req.GetAllowIn()))
+	call.From(ctx).Note("deny", describeChange(req.GetDeny(), req.GetDenyIn()))
 	command := &commandpb.Command_ProjectAllow{ProjectAllow: &commandpb.ProjectAllow{Request: req}}
 	rows, err := s.cfg.State.Write(ctx, command)
 	if err != nil {
@@ -40,9 +44,33 @@ func (s *Service) Allow(ctx context.Context, req *projectpb.AllowRequest) (*proj
 	}
 	answer := &projectpb.AllowResponse{Project: public(project)}
 	for _, d := range s.cfg.State.ReadLocal(ctx).ServingInProject(req.GetProject()) {
-		if len(allowance.Missing(d.GetDemands().GetAllowances(), project.GetAllowances().Granted())) > 0 {
+		granted := allowance.In(project.GetAllowances(), d.GetApp().GetWorkspace()).Granted()
+		if len(allowance.Missing(d.GetDemands().GetAllowances(), granted)) > 0 {
 			answer.Exceeding = append(answer.Exceeding, d)
 		}
 	}
 	return answer, nil
+}
+
+// checkLimited checks the parts of a request that concern only some workspaces.
+func (s *Service) checkLimited(ctx context.Context, req *projectpb.AllowRequest) error {
+	for _, limited := range slices.Concat(req.GetAllowIn(), req.GetDenyIn()) {
+		if s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 7 {
+			return errs.New(errs.Conflict, "an allowance for some workspaces needs release 0.5 on all servers: "+
+				`see "waypoint operator upgrade check"`)
+		}
+		if err := access.Workspaces(limited.GetWorkspaces()).Check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeChange returns a text for the audit log, such as "devices,privileged@default".
+func describeChange(everywhere []string, limited []*projectpb.LimitedAllowance) string {
+	texts := slices.Clone(everywhere)
+	for _, l := range limited {
+		texts = append(texts, l.GetName()+"@"+strings.Join(l.GetWorkspaces(), "+"))
+	}
+	return strings.Join(texts, ",")
 }

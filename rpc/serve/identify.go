@@ -94,7 +94,10 @@ func (c *chain) authenticateToken(ctx context.Context, info *call.Info, headers 
 	info.TokenID = cred.id
 	info.Subject = found.subject
 	info.Attempt = found.attempt
-	info.Scope = found.scope
+	// A stream must also know the forks that are made after its start.
+	info.Scope = found.scope.WithTests(func(project, workspace string) string {
+		return c.Store.Read().TestedWorkspace(project, workspace)
+	})
 	return cred, nil
 }
 

@@ -3,6 +3,7 @@ package serve
 import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"waypoint/api/jobpb"
 	"waypoint/internal/access"
 )
 
@@ -13,13 +14,20 @@ func checkWorkspace(scope access.Scope, request protoreflect.Message) (err error
 	if !scope.LimitedToWorkspaces() {
 		return nil
 	}
+	if spec, isJob := request.Interface().(*jobpb.Spec); isJob && spec.BeginsRehearsal() {
+		return scope.CheckWorkspace(spec.GetFork().GetFrom())
+	}
+	project := ""
+	if named, hasProject := request.Interface().(interface{ GetProject() string }); hasProject {
+		project = named.GetProject()
+	}
 	request.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
 		case field.Cardinality() == protoreflect.Repeated:
 		case field.Message() != nil:
 			err = checkWorkspace(scope, value.Message())
 		case field.Name() == "workspace":
-			err = scope.CheckWorkspace(value.String())
+			err = scope.CheckWorkspaceOf(project, value.String())
 		}
 		return err == nil
 	})

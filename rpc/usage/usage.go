@@ -143,7 +143,7 @@ func (s *Service) openHistory(
 	if tx.Project(ref.GetProject()) == nil { // The project is also nil if the caller may not see it.
 		return nil, nil, errs.New(errs.NotFound, "history of %s: there is no project %q", what, ref.GetProject())
 	}
-	return ref, tx, call.From(ctx).Scope.CheckWorkspace(ref.GetWorkspace())
+	return ref, tx, call.From(ctx).Scope.CheckWorkspaceOf(ref.GetProject(), ref.GetWorkspace())
 }
 
 func nodeIDs(tx *state.Tx) []string {

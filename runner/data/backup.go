@@ -10,8 +10,10 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
+	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/volumes"
@@ -26,6 +28,14 @@ func BackUp(ctx context.Context, j Job) error {
 	// With a bucket that is full, restic and pgBackRest would fail only after minutes, and would not say why.
 	if err := imageBucket(j).Try(ctx); err != nil {
 		return fmt.Errorf("try the cluster's bucket: %w", err)
+	}
+	// Restic would begin a repository anew that has lost its objects, after which nobody could undelete them.
+	earlier, err := j.verify(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if count := int(earlier.GetIncomplete()); count > 0 {
+		j.warn(fmt.Errorf(`objects of %s are gone from the bucket: see "waypoint backup status"`, amount.Count(count, "earlier backup")))
 	}
 	archives := Databases(j).Archives()
 	if err := archives.AwaitBaseBackups(ctx); err != nil {
@@ -58,6 +68,17 @@ func BackUp(ctx context.Context, j Job) error {
 		failures = append(failures, j.Stage("save", "", func() (string, error) { return j.finishBackup(ctx, c, request) }))
 	}
 	return errors.Join(failures...)
+}
+
+// verify lets a server look for the objects of the workspace's backups, also of the one that is finishing, if any. It
+// returns nil until all servers have release 0.5.
+func (j Job) verify(ctx context.Context, finishing *checkpointpb.FinishRequest) (*checkpointpb.VerifyResponse, error) {
+	request := &checkpointpb.VerifyRequest{Fence: j.Fence, Finishing: finishing}
+	answer, err := checkpointpb.NewBackupServiceClient(j.Conn).Verify(ctx, request, client.Waits(backup.VerifyLimit))
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
+		return nil, fmt.Errorf("compare the backups with the bucket: %w", err)
+	}
+	return answer, nil
 }
 
 // saveVolume saves a volume on its machine, and notes in v which image has done that.
@@ -96,6 +117,14 @@ func (j Job) finishBackup(ctx context.Context, c *checkpointpb.Checkpoint, reque
 	}
 	request.Images = images
 	request.MissingImages = c.GetLeftOut()
+	seen, err := j.verify(ctx, request)
+	if err != nil {
+		return "", err
+	}
+	if len(seen.GetMissing()) > 0 {
+		return "", errs.New(errs.Conflict, "the bucket lacks %s: try again, which saves all of that anew",
+			backup.DescribeMissing(seen.GetMissing()))
+	}
 	answer, err := checkpointpb.NewBackupServiceClient(j.Conn).Finish(ctx, request)
 	if err != nil {
 		return "", err

@@ -188,7 +188,12 @@ func (t *target) archiveAt(at *timestamppb.Timestamp) *databasepb.Archive {
 		}
 	}
 	all := t.db.Archives()
-	if t.usesEarlierBackups(at) {
+	if len(t.db.GetBackups().GetEarlier()) > 0 {
+		reaches := func(a *databasepb.Archive) bool { return at != nil && !at.AsTime().After(a.GetUntil().AsTime()) }
+		if index := slices.IndexFunc(all, reaches); index >= 0 {
+			return all[index]
+		}
+	} else if t.usesEarlierBackups(at) {
 		return all[len(all)-2]
 	}
 	return all[len(all)-1]

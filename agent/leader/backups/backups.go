@@ -142,7 +142,7 @@ func plannedJobs(tx *state.Tx) (planned []plannedJob, anyBackups bool) {
 			backupDue := due(backups, status.GetBackedUpAt(), status.GetBackupFailure(), every, min(every, maxRetry))
 			planned = append(planned, plannedJob{jobpb.Operation_OPERATION_VOLUME_BACKUP, backupDue, volume, backups})
 			if status.GetBackedUpAt() != nil {
-				testDue := due(backups, status.GetTestedAt(), status.GetTestFailure(), backup.TestEvery, maxTestRetry)
+				testDue := due(backups, status.GetTestedAt(), status.GetTestFailure(), backup.TestEvery(status), maxTestRetry)
 				planned = append(planned, plannedJob{jobpb.Operation_OPERATION_VOLUME_TEST, testDue, volume, backups})
 			}
 		}

@@ -70,7 +70,7 @@ func nextOfRehearsals(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duratio
 // testDue returns when the next test of a workspace is due.
 func testDue(b *state.WorkspaceBackup) time.Time {
 	since, passed := b.Status.GetSince().AsTime(), b.Status.GetTestedAt().AsTime()
-	regular := passed.Add(backup.TestEvery - testLead)
+	regular := passed.Add(backup.TestEvery(b.Status) - testLead)
 	if passed.Before(since) {
 		regular = since.Add(firstTestAfter)
 	}
@@ -79,7 +79,7 @@ func testDue(b *state.WorkspaceBackup) time.Time {
 	}
 	// The pauses grow, because each test downloads the whole workspace, and some can never pass.
 	failedAt := b.Status.GetTestFailure().GetAt().AsTime()
-	return failedAt.Add(min(max(failedAt.Sub(regular), maxTestRetry), backup.TestEvery))
+	return failedAt.Add(min(max(failedAt.Sub(regular), maxTestRetry), backup.TestEvery(b.Status)))
 }
 
 // endTest removes the fork of a test once its job has ended, whoever has begun it.

@@ -8,16 +8,20 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/agent/leader"
+	"waypoint/api/authpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/manifest"
@@ -31,6 +35,8 @@ const (
 	// The pause after a failure doubles between these bounds.
 	minRetry = 2 * time.Second
 	maxRetry = time.Minute
+	// settingsDelay is the shortest time between a manifest and the next one that only has changed settings.
+	settingsDelay = 20 * time.Second
 	// debounce is the shortest time between two looks at the state.
 	debounce = time.Second
 	// attemptLimit ends an attempt at a store that has stopped answering.
@@ -50,7 +56,8 @@ type Task struct {
 // Run works as the leader until ctx ends. Each term begins with a manifest.
 func (t Task) Run(ctx context.Context, term leader.Term) error {
 	var attempted string
-	var due time.Time
+	var attemptedSettings []proto.Message
+	var attemptedAt, due time.Time
 	retry := minRetry
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
@@ -63,11 +70,19 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 				continue
 			}
 		case essentials(tx) == attempted && time.Now().Before(due):
+			soonest := attemptedAt.Add(settingsDelay)
+			if soonest.Before(due) && !slices.EqualFunc(settings(tx), attemptedSettings, proto.Equal) {
+				due = soonest
+			}
 			watch.WaitTimeout(ctx, time.Until(due))
 		default:
 			attempted = essentials(tx)
+			attemptedSettings, attemptedAt = settings(tx), time.Now()
 			if t.save(ctx, term) {
 				due, retry = time.Now().Add(every), minRetry
+				if tx.Bucket().GetSuccessor() != nil {
+					due = time.Now().Add(manifest.EveryWhileReplaced)
+				}
 			} else {
 				due, retry = time.Now().Add(retry), min(2*retry, maxRetry)
 			}
@@ -81,8 +96,8 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 // at which a restore looks for a living cluster, the workspaces, their saved checkpoints, and what those lack.
 func essentials(tx *state.Tx) string {
 	parts := []any{
-		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(),
-		tx.Secret(state.RootKeySecret), tx.Authority().GetCurrent().GetCertificate(),
+		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(), tx.Bucket().GetSuccessor().GetFolder(),
+		tx.Meta().NodeVersion, tx.Secret(state.RootKeySecret), tx.Authority().GetCurrent().GetCertificate(),
 	}
 	for _, node := range tx.Nodes() {
 		parts = append(parts, node.GetAddr())
@@ -91,6 +106,31 @@ func essentials(tx *state.Tx) string {
 		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut())
 	}
 	return fmt.Sprintln(parts...)
+}
+
+// settings returns the rows that users change, and whose old values must not come back: variables, secrets, domains,
+// passwords of sites, tokens and allowances.
+func settings(tx *state.Tx) (rows []proto.Message) {
+	rows = appendRows(rows, tx.ProjectVariables(""))
+	rows = appendRows(rows, tx.Hostnames(nil))
+	for _, p := range tx.Projects() {
+		rows = append(rows, &projectpb.Project{
+			Name: p.GetName(), Variables: p.GetVariables(), PreviewVariables: p.GetPreviewVariables(), Allowances: p.GetAllowances(),
+		})
+		rows = appendRows(rows, tx.ProjectVariables(p.GetName()))
+		rows = appendRows(rows, tx.GeneratedSecretsEver(p.GetName()))
+		rows = appendRows(rows, tx.Sites(p.GetName()))
+	}
+	isNoUser := func(t *authpb.Token) bool { return t.GetKind() != authpb.TokenKind_TOKEN_KIND_USER }
+	rows = appendRows(rows, slices.DeleteFunc(tx.Tokens(), isNoUser))
+	return append(rows, tx.URLSettings())
+}
+
+func appendRows[M proto.Message](rows []proto.Message, more []M) []proto.Message {
+	for _, row := range more {
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // save writes a manifest, records the outcome, and thins the older manifests. It reports whether the manifest is

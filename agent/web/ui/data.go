@@ -11,6 +11,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 )
 
 // dataPage is the page of the projects' databases and volumes, and of their backups.
@@ -21,6 +22,9 @@ type dataPage struct {
 
 // BucketState says what is wrong with the backups of the whole cluster.
 func (d *dataPage) BucketState() state { return warning(capital(d.Bucket.GetProblem()) + ".") }
+
+// BucketUsage says what the bucket stores, and what the cluster downloads.
+func (d *dataPage) BucketUsage(v *view) string { return backup.DescribeUsage(d.Bucket, v.now) }
 
 // SiteState says how the backups of a workspace are going.
 func (d *dataPage) SiteState(w *checkpointpb.WorkspaceStatus) state {

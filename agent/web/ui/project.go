@@ -26,6 +26,7 @@ type projectPage struct {
 	Attention  *attention
 	Images     *imageList // nil if no image follows a tag
 	Timeline   *timeline  // its newest entries; may be nil
+	Allowed    string     // see allowance.Describe
 	Confined   string     // see allowance.DescribeConfined
 }
 
@@ -50,6 +51,7 @@ func loadProject(v *view) (any, error) {
 		return nil, err
 	}
 	page := &projectPage{Project: project, Ref: ref, Confined: allowance.DescribeConfined(project)}
+	page.Allowed = allowance.Describe(project.GetAllowances())
 	if page.Previews, err = listPreviews(v, ref.GetProject()); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,8 @@ const (
 	NoOutsideBackup   Kind = "no-outside-backup"
 	ManifestFailing   Kind = "manifest-failing"
 	SiteBackupFailing Kind = "site-backup-failing"
+	BackupsInDoubt    Kind = "backups-in-doubt"
+	SecondCluster     Kind = "second-cluster"
 )
 
 func manifestKey() string { return keyOf(notifypb.TypeBackup, "manifest") }
@@ -42,7 +44,47 @@ func (s *scan) checkBucket() {
 	} else {
 		s.ended(manifestKey(), "Backups reach "+bucket.Location()+" again", impact)
 	}
+	s.checkSecondCluster()
+	s.checkAudit()
 	s.checkWorkspaceBackups()
+}
+
+func (s *scan) checkSecondCluster() {
+	key := keyOf(notifypb.TypeBackup, "second-cluster")
+	problem := s.State.SecondClusterProblem()
+	if problem == "" {
+		s.ended(key, "No second cluster is in the way any more", "")
+		return
+	}
+	s.add(&Problem{
+		Key:     key,
+		Kind:    SecondCluster,
+		Subject: named("cluster", ""),
+		Title:   "Two clusters have the same sites",
+		Detail:  problem,
+		Impact:  "Workers can run twice, and visitors can write to either cluster.",
+		Remedy:  "waypoint backup status",
+	})
+}
+
+func (s *scan) checkAudit() {
+	key := keyOf(notifypb.TypeBackup, "audit")
+	problem := s.State.AuditProblem(s.Now)
+	if problem == "" {
+		s.ended(key, "The older backups no longer need attention", "")
+		return
+	}
+	s.add(&Problem{
+		Key:     key,
+		Kind:    BackupsInDoubt,
+		Subject: named("cluster", ""),
+		Title:   "Older backups need attention",
+		Detail:  problem,
+		Impact:  "Their restore might fail.",
+		Remedy:  "waypoint backup status",
+		Cause:   s.causeAmong(manifestKey()),
+		Hold:    SlowGrace,
+	})
 }
 
 func (s *scan) checkWorkspaceBackups() {

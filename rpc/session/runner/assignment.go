@@ -87,7 +87,7 @@ func checkRecipient(holder *authpb.Token, assign *runnerpb.Assign) error {
 	if holder.GetKind() != authpb.TokenKind_TOKEN_KIND_USER || spec.GetProject() == "" {
 		return nil
 	}
-	scope := access.OfToken(holder)
+	scope := access.OfToken(holder).WithTests(func(string, string) string { return assign.GetJob().GetTestedWorkspace() })
 	hasSource := assign.GetGit().GetCredentials() != nil || assign.GetFiles() != nil
 	switch {
 	case !scope.Covers(access.OfJob(spec)):
@@ -111,7 +111,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		RecordsDefaults:  nodeVersion >= 6,
 		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
-		Allowances:       project.GetAllowances(),
+		Allowances:       tx.AllowancesIn(name, workspace),
 		Preview:          tx.Preview(name, workspace),
 		Previews:         project.GetPreviews(),
 		Fork:             tx.Fork(name, workspace),
