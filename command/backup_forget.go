@@ -13,27 +13,34 @@ import (
 
 func backupForgetCommand() *cli.Command {
 	f := cli.NewFlags()
+	var gone bool
+	f.Bool(&gone, "gone", "forget all backups of which the bucket has lost objects, in all projects")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Give up backups that are no longer needed",
-		Args:     "ID...",
-		Help: `Old backups thin out by themselves, except for those of a destroyed workspace or an earlier cluster, and the
-last one with each app, volume and database. "waypoint backup list" shows their IDs.
+		Args:     "[ID...]",
+		Help: `Old backups thin out by themselves, except for those of a destroyed workspace or an earlier cluster or key,
+and the last one with each app, volume and database. "waypoint backup list" shows their IDs.
 
 The command names the folders of the bucket that only these backups needed. Delete them with the tools of your store.`,
-		Examples: `waypoint backup forget 01JN3Q8Z5T2W7C9XKD4M6RBVEA`,
-		Flags:    f,
+		Examples: `waypoint backup forget 01JN3Q8Z5T2W7C9XKD4M6RBVEA
+			waypoint backup forget -gone`,
+		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, ids []string) error {
-			if len(ids) == 0 {
+			if len(ids) == 0 && !gone {
 				return cli.Usagef(`the ID of a backup is missing: see "waypoint backup list"`)
 			}
 			count := amount.Count(len(ids), "backup")
+			if gone {
+				count = "the backups that are gone from the bucket"
+			}
 			if err := approve.Confirm(env, "A forgotten backup cannot be restored. Forget "+count+"?"); err != nil {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := checkpointpb.NewBackupServiceClient(cc).Forget(ctx, &checkpointpb.ForgetRequest{Ids: ids})
+				request := &checkpointpb.ForgetRequest{Ids: ids, Incomplete: gone}
+				reply, err := checkpointpb.NewBackupServiceClient(cc).Forget(ctx, request)
 				if err != nil {
 					return fmt.Errorf("forget %s: %w", count, err)
 				}
@@ -41,7 +48,7 @@ The command names the folders of the bucket that only these backups needed. Dele
 					for _, location := range reply.GetUnused() {
 						fmt.Fprintf(w, "No longer needed: %s\n", output.Escape(location))
 					}
-					return output.Linef("Forgot %s.", count)(w)
+					return output.Linef("Forgot %s.", amount.Count(max(len(ids), len(reply.GetIds())), "backup"))(w)
 				})
 			})
 		},

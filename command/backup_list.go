@@ -63,7 +63,9 @@ func historyTable(env *cli.Env, backups []*historypb.Backup) *output.Table {
 		if b.GetOnMachines() {
 			places = append(places, "machines")
 		}
-		if b.GetInBucket() {
+		if b.GetGone() {
+			places = append(places, "gone from the bucket")
+		} else if b.GetInBucket() {
 			places = append(places, "bucket")
 		}
 		taken := prepare.LocalTime(b.GetTakenAt().AsTime(), env.Now())

@@ -188,7 +188,7 @@ func (r *backupRestore) choose(
 		switch {
 		case strings.EqualFold(c.GetId(), id), id != "" && strings.EqualFold(c.GetOriginal().GetId(), id):
 			return c, nil
-		case id != "" || isTooNew || c.GetPartial():
+		case id != "" || isTooNew || !c.IsWhole():
 		case len(c.GetApps()) > 0:
 			return c, nil
 		default:

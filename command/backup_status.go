@@ -11,6 +11,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 )
 
 // backupScopeFlags adds -project and -workspace, which select all workspaces by default.
@@ -86,8 +87,12 @@ func reportBackups(env *cli.Env, conn *cli.Connection, status *checkpointpb.Stat
 
 func showBackupStatus(out io.Writer, env *cli.Env, status *checkpointpb.StatusResponse) error {
 	if status.GetManifestAt() != nil {
-		fmt.Fprintf(out, "The cluster's state was saved in %s %s.\n\n",
+		fmt.Fprintf(out, "The cluster's state was saved in %s %s.\n",
 			output.Escape(status.GetLocation()), output.Ago(env.Now(), status.GetManifestAt()))
+		if usage := backup.DescribeUsage(status, env.Now()); usage != "" {
+			fmt.Fprintln(out, usage)
+		}
+		fmt.Fprintln(out)
 	}
 	table := output.NewTable("", "PROJECT", "WORKSPACE", "RESTORABLE TO", "PROVEN")
 	var warnings []string

@@ -1,12 +1,14 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"waypoint/api/projectpb"
+	"waypoint/internal/allowance"
 	"waypoint/runner"
 )
 
@@ -69,7 +71,7 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 	}
 	var granted []string // A project that is not registered yet will be new.
 	if project != nil {
-		granted = project.GetAllowances().Granted()
+		granted = allowance.In(project.GetAllowances(), cmp.Or(workspace, "default")).Granted()
 	}
 	if err := runner.CheckAllowances(f.file.Name, f.Demands, granted); err != nil {
 		r.notAllowed = err.Error() + "."

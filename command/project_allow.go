@@ -34,20 +34,26 @@ On the cluster's runners, the jobs of previews and of limited tokens also need t
 Previews never get directories, other networks, other volumes or unmarked values.`
 
 func projectAllowCommand() *cli.Command {
-	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Allow = names })
+	c := allowanceCommand(func(names []string, limited []*projectpb.LimitedAllowance) *projectpb.AllowRequest {
+		return &projectpb.AllowRequest{Allow: names, AllowIn: limited}
+	})
 	c.Synopsis = "Give a project's apps power over their machines"
-	c.Help = `Only an admin can do this. It holds for all apps and workspaces of the project, until the project is
-deleted. Most allowances let an app become root on its machine, so give them only to software that you trust.
+	c.Help = `Only an admin can do this. It holds for all apps of the project, until the project is deleted. Most allowances
+let an app become root on its machine, so give them only to software that you trust. Without -workspace, they also let
+a token for any one workspace become root.
 "waypoint project inspect" shows what a project is allowed.
 
 ` + allowancesHelp
 	c.Examples = `waypoint project allow docker-socket
+		waypoint project allow -workspace=default privileged
 		waypoint project allow -project=home devices host-network`
 	return c
 }
 
 func projectDenyCommand() *cli.Command {
-	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Deny = names })
+	c := allowanceCommand(func(names []string, limited []*projectpb.LimitedAllowance) *projectpb.AllowRequest {
+		return &projectpb.AllowRequest{Deny: names, DenyIn: limited}
+	})
 	c.Synopsis = "Take allowances away from a project"
 	c.Help = `Only an admin can do this. Apps that need the allowances can no longer be deployed, rolled back to or
 scaled up. Instances that run keep running, and the command names their apps. What previews and limited tokens
@@ -59,11 +65,14 @@ lose, they lose with their next deployment.
 	return c
 }
 
-// allowanceCommand returns what "project allow" and "project deny" share. The function fill puts the arguments into
-// the request.
-func allowanceCommand(fill func(request *projectpb.AllowRequest, names []string)) *cli.Command {
+// allowanceCommand returns what "project allow" and "project deny" share. The function makes the request for the
+// allowances of all workspaces, or for those of some.
+func allowanceCommand(newRequest func([]string, []*projectpb.LimitedAllowance) *projectpb.AllowRequest) *cli.Command {
 	f := cli.NewFlags()
 	scope := cli.WholeProjectFlags(f)
+	var workspaces []string
+	f.List(&workspaces, "workspace", f.FromCluster(cli.WorkspaceNames),
+		"only in this `workspace`, or in those that match a pattern like pr-*; may be repeated")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Args:     "ALLOWANCE...",
@@ -80,9 +89,15 @@ func allowanceCommand(fill func(request *projectpb.AllowRequest, names []string)
 			if err != nil {
 				return err
 			}
-			request := &projectpb.AllowRequest{Project: sel.Project}
-			fill(request, args)
+			request := newRequest(args, nil)
+			if len(workspaces) > 0 {
+				request = newRequest(nil, limitedTo(args, workspaces))
+			}
+			request.Project = sel.Project
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				if len(workspaces) > 0 && !hasHistory(ctx, cc, sel) { // Older servers would ignore the request.
+					return errs.New(errs.Unimplemented, `-workspace needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+				}
 				reply, err := projectpb.NewProjectServiceClient(cc).Allow(ctx, request)
 				if errs.Is(err, errs.Unimplemented) {
 					return errs.New(errs.Unimplemented,
@@ -97,6 +112,13 @@ func allowanceCommand(fill func(request *projectpb.AllowRequest, names []string)
 	}
 }
 
+func limitedTo(names, workspaces []string) (list []*projectpb.LimitedAllowance) {
+	for _, name := range names {
+		list = append(list, &projectpb.LimitedAllowance{Name: name, Workspaces: workspaces})
+	}
+	return list
+}
+
 func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
 	project := reply.GetProject()
 	allowed := cmp.Or(describeAllowances(project), "nothing special")
@@ -105,8 +127,8 @@ func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
 		text += "Its " + confined + ".\n"
 	}
 	for _, d := range reply.GetExceeding() {
-		missing := allowance.Missing(d.GetDemands().GetAllowances(), project.GetAllowances().Granted())
 		app := d.GetApp()
+		missing := allowance.Missing(d.GetDemands().GetAllowances(), allowance.In(project.GetAllowances(), app.GetWorkspace()).Granted())
 		text += fmt.Sprintf("App %s in workspace %s keeps %s until it is deployed again or destroyed.\n",
 			output.Escape(app.GetApp()), output.Escape(app.GetWorkspace()), strings.Join(missing, " and "))
 	}
@@ -116,7 +138,7 @@ func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
 
 // describeAllowances lists what a project is allowed. It returns "" if that is nothing.
 func describeAllowances(p *projectpb.Project) string {
-	text := strings.Join(p.GetAllowances().Granted(), ", ")
+	text := allowance.Describe(p.GetAllowances())
 	if p.GetAllowances() == nil {
 		text += " (as before release 0.3)"
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/bucketpb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/machine/restore"
 	"waypoint/errs"
@@ -17,7 +18,7 @@ import (
 
 // restoreFlags are the flags with which "machine init" brings back a lost cluster.
 type restoreFlags struct {
-	file string
+	file, at string
 	restore.Options
 }
 
@@ -30,6 +31,9 @@ func newRestoreFlags(f *cli.Flags) *restoreFlags {
 	f.Bool(&r.Newest, "newest", "with -restore: give databases their newest changes, even if the site's files are older")
 	f.String(&r.Manifest, "manifest", "", complete.PredictAnything,
 		"with -restore: `ID` of the backup of the cluster's state; default: the newest")
+	f.String(&r.at, "at", "", complete.PredictAnything,
+		"with -restore: read the bucket as it was at this `time`, such as 2h or \"2026-03-01 14:30\"; it must keep versions")
+	f.Bool(&r.AllowUnsigned, "allow-unsigned", "with -restore: take a state that the key of the recovery file has not signed")
 	f.List(&r.Skip, "skip", complete.PredictAnything,
 		"with -restore: leave this `project` or project/workspace for later; may be repeated")
 	return r
@@ -38,6 +42,9 @@ func newRestoreFlags(f *cli.Flags) *restoreFlags {
 func (r *restoreFlags) check() error {
 	if r.file == "" && (r.Trial || r.Newest || r.Manifest != "" || len(r.Skip) > 0) {
 		return cli.Usagef("-trial, -newest, -manifest and -skip need -restore")
+	}
+	if r.file == "" && (r.at != "" || r.AllowUnsigned) {
+		return cli.Usagef("-at and -allow-unsigned need -restore")
 	}
 	return nil
 }
@@ -98,7 +105,11 @@ func (r *restoreFlags) openBucket(ctx context.Context, env *cli.Env) (*restore.B
 	if err != nil {
 		return nil, err
 	}
-	bucket, err := restore.Open(ctx, file)
+	at, err := prepare.RestoreTime(r.at, env.Now())
+	if err != nil {
+		return nil, cli.Usagef("-at: %v", err)
+	}
+	bucket, err := restore.Open(ctx, file, at)
 	if !errs.Is(err, errs.Invalid) {
 		return bucket, err
 	}
@@ -107,7 +118,7 @@ func (r *restoreFlags) openBucket(ctx context.Context, env *cli.Env) (*restore.B
 		return nil, fmt.Errorf("%w\nIf the store has a new key, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", err)
 	}
 	file.Secrets.AccessKeyId, file.Secrets.SecretAccessKey = id, secret
-	return restore.Open(ctx, file)
+	return restore.Open(ctx, file, at)
 }
 
 // plan checks a backup against the bucket and the machines, and adds it to the plan.

@@ -24,6 +24,10 @@ import (
 func describeRestore(plan *setup.Plan, r *bucketpb.Restore) {
 	plan.Steps = append(plan.Steps,
 		fmt.Sprintf("restore the state of %s, from its backup %s", withAge(r.GetStateAt()), r.GetManifestId()))
+	if r.GetUnsigned() {
+		plan.Notes = append(plan.Notes, "This state is unsigned, as all of release 0.4 are. "+
+			"Anybody with the store's key and a token of the lost cluster could have written it.")
+	}
 	for _, site := range r.GetSites() {
 		if site.GetProblem() != "" {
 			plan.Notes = append(plan.Notes, fmt.Sprintf("%s stays down, because %s.", site.Name(), site.GetProblem()))

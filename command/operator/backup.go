@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -23,17 +22,24 @@ import (
 	"waypoint/internal/backup"
 	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/recovery"
+	"waypoint/internal/pace"
 )
 
 const backupSetupHelp = `It tries a bucket of an S3-compatible store, sends the cluster's backups there from now on, and
 writes the recovery file. The store's key comes from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Only the servers and
 the recovery file keep it.
 
-Repeat the command to replace the key or the endpoint. Without an argument, it only writes the recovery file again.
-It never overwrites a file. With only -every or -min-keep, it changes just those.`
+Repeat the command to replace the store's key or the endpoint. Without an argument, it only writes the recovery file
+again. It never overwrites a file. With only -every, -min-keep, -test-every or -clear-mark, it changes just those.
 
-// storeWait is how long a server may take to try a store.
-const storeWait = 20 * time.Second
+With -new-key, earlier recovery files open no later backup. The cluster saves all data anew in another folder, and can
+still restore the backups so far.`
+
+const (
+	// storeWait is how long a server may take to try a store.
+	storeWait         = 20 * time.Second
+	firstManifestWait = 2 * time.Minute
+)
 
 // BackupSetupCommand returns the command "backup setup".
 func BackupSetupCommand() *cli.Command {
@@ -41,10 +47,15 @@ func BackupSetupCommand() *cli.Command {
 	setup := BackupFlags(f, "")
 	f.Bool(&setup.startOver, "start-over",
 		"begin anew, as in another bucket; the cluster forgets its backups so far, but does not delete them")
-	var every, minKeep string
-	f.String(&every, "every", "", complete.PredictAnything, "`time` between the backups of each workspace; at first 1h")
-	f.String(&minKeep, "min-keep", "", complete.PredictAnything,
+	f.Bool(&setup.newKey, "new-key", "replace the key that opens the backups, as after a recovery file has leaked")
+	var schedule scheduleFlags
+	f.String(&schedule.every, "every", "", complete.PredictAnything, "`time` between the backups of each workspace; at first 1h")
+	f.String(&schedule.minKeep, "min-keep", "", complete.PredictAnything,
 		"`time` for which backups stay, however short a \"keep\" in a project file is; at first 7d")
+	f.String(&schedule.testEvery, "test-every", "", complete.PredictSet(byWorkspaceSize),
+		"`time` between restore tests; at first "+byWorkspaceSize+", which is 7d, or 35d from 10 GiB on")
+	var clearsMark bool
+	f.Bool(&clearsMark, "clear-mark", "let a cluster do all its work again although another one was restored from it")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up the whole cluster to a bucket",
@@ -53,6 +64,7 @@ func BackupSetupCommand() *cli.Command {
 		Examples: `waypoint backup setup s3://acme/waypoint -region=eu-west-1
 			waypoint backup setup s3://acme/waypoint -endpoint=https://s3.example.com
 			waypoint backup setup -every=15m
+			waypoint backup setup -new-key
 			waypoint backup setup -recovery-file=second-copy.recovery`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
@@ -64,17 +76,20 @@ func BackupSetupCommand() *cli.Command {
 			if err := setup.Parse(env); err != nil {
 				return err
 			}
-			schedule, err := parseSchedule(every, minKeep)
+			wanted, err := schedule.parse()
 			if err != nil {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
 				result := &BackupResult{}
-				if schedule == nil || setup.Location != "" || f.IsSet("recovery-file") {
+				if wanted == nil && !clearsMark || setup.request != nil || f.IsSet("recovery-file") {
 					result, err = setup.Apply(ctx, cc)
 				}
-				if err == nil && schedule != nil {
-					err = result.setSchedule(ctx, cc, schedule)
+				if err == nil && wanted != nil {
+					err = result.setSchedule(ctx, cc, wanted)
+				}
+				if err == nil && clearsMark {
+					err = result.clearMark(ctx, cc)
 				}
 				if err != nil {
 					return err
@@ -89,9 +104,14 @@ func BackupSetupCommand() *cli.Command {
 	}
 }
 
-// parseSchedule reads -every and -min-keep. It returns nil if both are empty.
-func parseSchedule(every, minKeep string) (*bucketpb.Schedule, error) {
-	if every == "" && minKeep == "" {
+// byWorkspaceSize is the value of -test-every that lets the cluster choose.
+const byWorkspaceSize = "auto"
+
+type scheduleFlags struct{ every, minKeep, testEvery string }
+
+// parse returns nil if no flag is set.
+func (s scheduleFlags) parse() (*bucketpb.Schedule, error) {
+	if s == (scheduleFlags{}) {
 		return nil, nil
 	}
 	var failures []error
@@ -103,7 +123,10 @@ func parseSchedule(every, minKeep string) (*bucketpb.Schedule, error) {
 		failures = append(failures, err)
 		return durationpb.New(d)
 	}
-	schedule := &bucketpb.Schedule{Every: parse(every), MinKeep: parse(minKeep)}
+	schedule := &bucketpb.Schedule{Every: parse(s.every), MinKeep: parse(s.minKeep), TestEvery: durationpb.New(0)}
+	if s.testEvery != byWorkspaceSize {
+		schedule.TestEvery = parse(s.testEvery)
+	}
 	if err := cmp.Or(errors.Join(failures...), backup.CheckSchedule(schedule)); err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
@@ -115,7 +138,7 @@ type BackupSetup struct {
 	Location string // "s3://BUCKET/PATH"; without it, only the file is written
 
 	endpoint, region, caFile, file string
-	startOver                      bool
+	startOver, newKey              bool
 	request                        *bucketpb.SetupRequest
 }
 
@@ -141,7 +164,12 @@ func (b *BackupSetup) Parse(env *cli.Env) error {
 		if b.endpoint+b.region+b.caFile != "" || b.startOver {
 			return cli.Usagef("the flags describe a store: name the bucket too, as s3://BUCKET/PATH")
 		}
-		return nil
+		if !b.newKey {
+			return nil
+		}
+		identity, err := bucket.NewIdentity()
+		b.request = &bucketpb.SetupRequest{Secrets: &bucketpb.Secrets{Identity: identity}, NewKey: true}
+		return err
 	}
 	store, err := b.store(env)
 	if err != nil {
@@ -158,7 +186,7 @@ func (b *BackupSetup) Parse(env *cli.Env) error {
 		return cli.Usagef("the key in the environment is temporary: set a lasting key, and unset AWS_SESSION_TOKEN")
 	}
 	secrets.Identity, err = bucket.NewIdentity()
-	b.request = &bucketpb.SetupRequest{Store: store, Secrets: secrets, StartOver: b.startOver}
+	b.request = &bucketpb.SetupRequest{Store: store, Secrets: secrets, StartOver: b.startOver, NewKey: b.newKey}
 	return err
 }
 
@@ -185,7 +213,7 @@ func (b *BackupSetup) store(env *cli.Env) (*backuppb.Store, error) {
 // CheckFile returns an error if the recovery file could not be written. For a cluster that does not exist yet, cc is nil.
 func (b *BackupSetup) CheckFile(ctx context.Context, cc grpc.ClientConnInterface) error {
 	if cc == nil {
-		return recovery.CheckPath(b.file, "")
+		return recovery.CheckPath(b.file)
 	}
 	present, err := bucketpb.NewBucketServiceClient(cc).Get(ctx, &bucketpb.GetRequest{})
 	if errs.Is(err, errs.Unimplemented) {
@@ -194,7 +222,8 @@ func (b *BackupSetup) CheckFile(ctx context.Context, cc grpc.ClientConnInterface
 	if err != nil {
 		return fmt.Errorf("look up the cluster's bucket: %w", err)
 	}
-	return recovery.CheckPath(b.file, present.GetSettings().GetRecipient())
+	settings := present.GetSettings()
+	return recovery.CheckPath(b.file, append(settings.GetEarlierRecipients(), settings.GetRecipient())...)
 }
 
 // Apply does what Parse has read. It can be repeated.
@@ -217,80 +246,38 @@ func (b *BackupSetup) Apply(ctx context.Context, cc grpc.ClientConnInterface) (*
 	if err != nil {
 		return nil, fmt.Errorf("set up backups: %w", err)
 	}
-	result.Versioning = map[bucketpb.Versioning]string{
-		bucketpb.Versioning_VERSIONING_UNSPECIFIED: "unknown",
-		bucketpb.Versioning_VERSIONING_OFF:         "off",
-		bucketpb.Versioning_VERSIONING_ON:          "on",
-	}[answer.GetVersioning()]
+	if b.newKey && answer.GetSettings().GetRecipient() != bucket.RecipientOf(b.request.GetSecrets().GetIdentity()) {
+		return nil, errs.New(errs.Unimplemented, "the key is not replaced: -new-key needs release 0.5 on all servers")
+	}
+	result.noteVersions(answer)
 	if err := result.saveFile(ctx, api); err != nil {
 		return nil, fmt.Errorf("%w\nThe backups are set up, but a lost cluster cannot be restored without that file: "+
 			`run "waypoint backup setup -recovery-file=PATH" now`, err)
 	}
-	return result, nil
+	if !b.newKey {
+		return result, nil
+	}
+	result.NewKey = true
+	return result, awaitFirstManifest(ctx, api, b.file)
 }
 
-// BackupResult says what a BackupSetup has done.
-type BackupResult struct {
-	Location     string `json:"location"`
-	Versioning   string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
-	RecoveryFile string `json:"recoveryFile"`
-	EarlierFile  string `json:"earlierFile,omitempty"` // the new name of the file that had this path
-	Every        string `json:"every,omitempty"`       // like MinKeep, it is empty unless the command has set one of them
-	MinKeep      string `json:"minKeep,omitempty"`
-}
-
-func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterface, schedule *bucketpb.Schedule) error {
-	answer, err := bucketpb.NewBucketServiceClient(cc).SetSchedule(ctx, schedule)
-	if errs.Is(err, errs.Unimplemented) {
-		return errs.New(errs.Unimplemented, "-every and -min-keep need release 0.5 on all servers: upgrade them first")
+// awaitFirstManifest returns when a new recovery file restores the cluster.
+func awaitFirstManifest(ctx context.Context, api bucketpb.BucketServiceClient, file string) error {
+	deadline := time.Now().Add(firstManifestWait)
+	problem := "no server has saved it within " + amount.Span(firstManifestWait)
+	for range pace.Attempts(ctx, 200*time.Millisecond) {
+		reply, err := api.Get(ctx, &bucketpb.GetRequest{})
+		settings := reply.GetSettings()
+		if err == nil && !settings.GetManifests().GetBackedUpAt().AsTime().Before(settings.GetCreatedAt().AsTime()) {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			problem = cmp.Or(settings.GetManifests().UnresolvedFailure().GetError(), problem)
+			break
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("set the schedule of backups: %w", err)
-	}
-	r.Location = answer.GetSettings().Location()
-	r.Every = amount.Span(backup.Every(answer.GetSettings()))
-	r.MinKeep = amount.Span(backup.MinKeep(answer.GetSettings()))
-	return nil
-}
-
-func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
-	answer, err := api.GetRecovery(ctx, &bucketpb.GetRecoveryRequest{})
-	if err != nil {
-		return fmt.Errorf("get the recovery file: %w", err)
-	}
-	settings := answer.GetSettings()
-	r.Location = settings.Location()
-	file := &recovery.File{Store: settings.GetStore(), Secrets: answer.GetSecrets(), Folder: settings.GetFolder()}
-	if r.EarlierFile, err = file.Save(r.RecoveryFile); err != nil {
-		return fmt.Errorf("write the recovery file: %w", err)
-	}
-	return nil
-}
-
-// Show prints the result for people.
-func (r *BackupResult) Show(w io.Writer) {
-	w = output.Escaping(w)
-	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
-	if r.Every != "" {
-		fmt.Fprintf(w, "Each workspace gets one every %s. No project file lets these expire within %s.\n", r.Every, r.MinKeep)
-	}
-	if r.RecoveryFile == "" {
-		return
-	}
-	switch r.Versioning {
-	case "on":
-		fmt.Fprintln(w, "The bucket keeps versions. Make sure that this key may not delete them.")
-	case "off":
-		fmt.Fprintln(w, "The bucket keeps no versions, so root on a machine can delete all backups. Turn versioning on.")
-	case "unknown":
-		fmt.Fprintln(w, "The store does not say whether the bucket keeps versions. If not, root on a machine can "+
-			"delete all backups.")
-	}
-	fmt.Fprintf(w, "\nThe recovery file is %s.\n", r.RecoveryFile)
-	fmt.Fprintln(w, "Only this file opens the backups. Move it to a safe place, and keep it out of Git and of builds.")
-	if r.EarlierFile != "" {
-		fmt.Fprintf(w, "It has changed, so renew your copies. The earlier file is now %s.\n", r.EarlierFile)
-	}
+	return errs.New(errs.Conflict, "the key is replaced, and the new recovery file is %s, but the bucket does not have "+
+		`the cluster's state with that key yet: %s; see "waypoint backup status"`, file, problem)
 }
 
 // BackupPasswordCommand returns the command "backup password".

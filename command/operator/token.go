@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/authpb"
+	"waypoint/api/bucketpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/access"
@@ -247,7 +248,10 @@ func TokenRevokeCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Revoke a token",
 		Args:     "ID",
-		Help:     `This disconnects everything that uses the token. You cannot undo it.`,
+		Help: `This disconnects everything that uses the token. You cannot undo it.
+
+The databases and jobs of its projects get new keys for the cluster's bucket, so a backup or a restore that runs there
+fails and must be repeated.`,
 		Examples: `waypoint token revoke 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,
 		Run: cli.WithOneArg("token ID", func(ctx context.Context, env *cli.Env, id string) error {
@@ -259,8 +263,21 @@ func TokenRevokeCommand() *cli.Command {
 				if err != nil {
 					return fmt.Errorf("revoke token %s: %w", id, err)
 				}
-				return conn.Show(env, reply, output.Linef("Revoked token %s.", id))
+				return conn.Show(env, reply, output.Linef("Revoked token %s.%s", id, recoveryAdvice(ctx, cc, reply.GetToken())))
 			})
 		}),
 	}
+}
+
+// recoveryAdvice returns a sentence for the revoked token of an admin, who could get the recovery file, or else "".
+func recoveryAdvice(ctx context.Context, cc cli.Conn, token *authpb.Token) string {
+	isAdmin := token.GetKind() == authpb.TokenKind_TOKEN_KIND_USER && access.RoleOf(token) == authpb.Role_ROLE_ADMIN
+	if !isAdmin {
+		return ""
+	}
+	// After an error, as when admins have revoked their own token, the advice is left out.
+	if reply, _ := bucketpb.NewBucketServiceClient(cc).Get(ctx, &bucketpb.GetRequest{}); reply.GetSettings() == nil {
+		return ""
+	}
+	return ` If its holder has a recovery file, replace the store's key, and run "waypoint backup setup -new-key".`
 }

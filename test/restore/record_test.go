@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 
@@ -108,7 +109,7 @@ func awaitManifest(t *testing.T, recoveryPath, backupID string) {
 	file, err := recovery.Read(recoveryPath)
 	must.NoError(t, err)
 	must.NoError(t, harness.Until(t.Context(), patience, func() error {
-		bucket, err := restore.Open(t.Context(), file)
+		bucket, err := restore.Open(t.Context(), file, time.Time{})
 		if err != nil {
 			return err
 		}

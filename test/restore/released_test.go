@@ -121,7 +121,7 @@ func pointTo(t *testing.T, store *s3.Store, path string) {
 func (s shop) startRestoredServer(dir string) {
 	file, err := recovery.Read(filepath.Join(dir, recoveryFile))
 	must.NoError(s, err)
-	bucket, err := restore.Open(s.Context(), file)
+	bucket, err := restore.Open(s.Context(), file, time.Time{})
 	must.NoError(s, err)
 	backup, err := bucket.Load(s.Context(), restore.Options{})
 	must.NoError(s, err)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,6 +41,8 @@ type Options struct {
 	Trial    bool
 	Newest   bool     // restore databases to their newest change, also in sites with volumes
 	Skip     []string // "PROJECT" or "PROJECT/WORKSPACE"
+	// AllowUnsigned takes a manifest without a valid signature, also if the recovery file expects one.
+	AllowUnsigned bool
 }
 
 func isNamed(site *bucketpb.Site, name string) bool {
@@ -62,27 +65,49 @@ type Bucket struct {
 	file      *recovery.File
 	client    *bucket.Client
 	manifests []manifest.Ref // at least one, the newest first
+	at        time.Time      // zero for the present
+	// superseded is the error for a file whose key the cluster has replaced, or nil.
+	superseded error
 }
 
-// Open lists the manifests of the cluster to which a recovery file belongs, and of those that were restored from it.
-func Open(ctx context.Context, file *recovery.File) (*Bucket, error) {
+// Open lists the manifests of the cluster to which a recovery file belongs, and of those that were restored from it. Unless
+// the time is zero, it sees the bucket as that was then.
+func Open(ctx context.Context, file *recovery.File, at time.Time) (*Bucket, error) {
 	client, err := file.Client()
 	if err != nil {
 		return nil, err
 	}
-	refs, foreign, err := manifest.List(ctx, client)
 	location := file.Store.Location()
+	if !at.IsZero() {
+		client.ReadAsOf(map[string]time.Time{"": at})
+	}
+	found, err := manifest.List(ctx, client)
+	status, _ := bucket.Refusal(err)
+	if !at.IsZero() && (status == http.StatusNotImplemented || client.Versioning(ctx) == bucketpb.Versioning_VERSIONING_OFF) {
+		return nil, errs.New(errs.Conflict, "%s keeps no versions, so it cannot be read as it was: leave out -at, "+
+			"and choose an older state with -manifest", location)
+	}
+	b := &Bucket{file: file, client: client, manifests: found.Refs, at: at}
+	if !found.SupersededAt.IsZero() {
+		b.superseded = errs.New(errs.Conflict, `this recovery file is superseded: the cluster got a new key at %s UTC, so `+
+			`use the file that "waypoint backup setup -new-key" has written`, found.SupersededAt.UTC().Format(time.DateTime))
+	}
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("look for backups in %s: %w", location, err)
-	case len(refs) == 0 && foreign > 0:
+	case len(found.Refs) > 0:
+		return b, nil
+	case b.superseded != nil:
+		return nil, b.superseded
+	case found.Foreign > 0:
 		return nil, errs.New(errs.NotFound, "the recovery file opens none of the backups in %s: "+
 			"use the file of the cluster that has made them", location)
-	case len(refs) == 0:
-		return nil, errs.New(errs.NotFound, "%s has no backup of a cluster's state: check that this is the newest "+
-			"recovery file, and undelete the objects if the bucket keeps versions", location)
+	case !at.IsZero():
+		return nil, errs.New(errs.NotFound, "%s had no backup of a cluster's state at %s UTC, or its versions have expired: "+
+			"choose another time", location, at.UTC().Format(time.DateTime))
 	}
-	return &Bucket{file: file, client: client, manifests: refs}, nil
+	return nil, errs.New(errs.NotFound, "%s has no backup of a cluster's state: check that this is the newest recovery "+
+		"file; if the bucket keeps versions, add -at with a time before the objects were deleted", location)
 }
 
 // Has reports whether the bucket has manifests in one of the folders.
@@ -125,12 +150,22 @@ type Backup struct {
 
 // Load reads a manifest with its archive and its keyring. It never falls back to an older one.
 func (b *Bucket) Load(ctx context.Context, options Options) (*Backup, error) {
+	if b.superseded != nil && options.Manifest == "" {
+		return nil, fmt.Errorf("%w\nFor the stale state from before that, pass %s", b.superseded, flagFor(b.manifests[0]))
+	}
 	at, err := choose(b.manifests, options.Manifest)
 	if err != nil {
 		return nil, err
 	}
 	backup := &Backup{bucket: b}
-	m, err := backup.read(ctx, b.manifests[at])
+	m, err := manifest.Read(ctx, b.client, b.manifests[at])
+	isUnsigned := err == nil && !manifest.IsSigned(b.client, b.manifests[at], m)
+	if isUnsigned && b.file.Signed && !options.AllowUnsigned {
+		return nil, b.errUnsigned(ctx, at)
+	}
+	if err == nil {
+		err = backup.read(ctx, m)
+	}
 	if err != nil {
 		backup.Close()
 		err = fmt.Errorf("read backup %s of the cluster's state: %w", b.manifests[at].ID, err)
@@ -150,52 +185,65 @@ func (b *Bucket) Load(ctx context.Context, options Options) (*Backup, error) {
 		}
 	}
 	backup.Restore = &bucketpb.Restore{Trial: options.Trial, ManifestId: m.GetId(), StateAt: m.GetTakenAt(), Sites: sites}
+	backup.Restore.Unsigned = isUnsigned
 	return backup, nil
 }
 
-func (b *Backup) read(ctx context.Context, ref manifest.Ref) (*checkpointpb.Manifest, error) {
-	m, err := manifest.Read(ctx, b.bucket.client, ref)
-	if err != nil {
-		return nil, err
+// errUnsigned refuses the manifest with an index, and names the newest one that is signed.
+func (b *Bucket) errUnsigned(ctx context.Context, index int) error {
+	advice := ""
+	for _, ref := range b.manifests {
+		if m, err := manifest.Read(ctx, b.client, ref); err == nil && manifest.IsSigned(b.client, ref, m) {
+			advice = "pass " + flagFor(ref) + " for the newest signed one, or "
+			break
+		}
 	}
+	return errs.New(errs.PermissionDenied, "backup %s of the cluster's state is not signed with the key of the recovery file. "+
+		"It is from release 0.4 or from before a new key, or else somebody with the store's key has forged it: "+
+		"%spass -allow-unsigned if you trust it", b.manifests[index].ID, advice)
+}
+
+// readAt returns the time as of which the bucket is read, or nil.
+func (b *Bucket) readAt() *timestamppb.Timestamp {
+	if b.at.IsZero() {
+		return nil
+	}
+	return timestamppb.New(b.at)
+}
+
+func (b *Backup) read(ctx context.Context, m *checkpointpb.Manifest) error {
 	// The files stay open, but lose their names at once, so that a killed command leaves no keyring behind.
 	dir, err := os.MkdirTemp("", "waypoint-restore-")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer os.RemoveAll(dir)
-	saved, err := b.download(ctx, m.GetArchive(), dir)
+	saved, err := b.download(ctx, m.GetArchive(), m.GetArchiveSha256(), dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if b.keyring, err = b.download(ctx, m.GetKeyring(), dir); err != nil {
-		return nil, err
+	if b.keyring, err = b.download(ctx, m.GetKeyring(), m.GetKeyringSha256(), dir); err != nil {
+		return err
 	}
 	if b.archived, err = cluster.LoadArchive(saved.Name(), b.keyring.Name(), version.Build()); err != nil {
-		return nil, err
+		return err
 	}
 	// The passwords of the repositories depend on their paths.
 	was, is := b.archived.Store.Read().Bucket().Location(), b.bucket.file.Store.Location()
 	if was != is {
-		return nil, errs.New(errs.Invalid, "the backups were made in %s, and are now in %s: "+
+		return errs.New(errs.Invalid, "the backups were made in %s, and are now in %s: "+
 			"give their bucket and their path the old names, in any store", was, is)
 	}
-	return m, nil
+	return nil
 }
 
-func (b *Backup) download(ctx context.Context, name, dir string) (*os.File, error) {
-	object, err := b.bucket.client.Get(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	defer object.Close()
+func (b *Backup) download(ctx context.Context, name, hash, dir string) (*os.File, error) {
 	file, err := os.Create(filepath.Join(dir, filepath.Base(name)))
 	if err != nil {
 		return nil, err
 	}
 	b.files = append(b.files, file)
-	_, err = io.Copy(file, object)
-	return file, err
+	return file, manifest.Download(ctx, b.bucket.client, name, hash, file)
 }
 
 // Close removes the temporary files.
@@ -214,6 +262,7 @@ func (b *Backup) Rebuild() (*setup.Restore, error) {
 	now := clock.Later(clock.Now(), b.Restore.GetStateAt().AsTime().Add(time.Millisecond))
 	b.Restore.StartedAt = timestamppb.New(now)
 	rebuild := fsm.Rebuild{Store: b.bucket.file.Store, Folder: ids.At(now), Restore: b.Restore}
+	rebuild.Recipients, rebuild.ReadAt = b.bucket.file.Recipients(), b.bucket.readAt()
 	secrets, err := proto.Marshal(b.bucket.file.Secrets)
 	if err == nil {
 		rebuild.SealedSecrets, err = b.archived.Seal(secrets, state.BucketAAD())

@@ -2,18 +2,18 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"math"
-	"path"
 	"slices"
-	"strings"
 
 	"waypoint/api/bucketpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/cluster"
-	"waypoint/internal/bucket/blobs"
+	"waypoint/fsm"
+	"waypoint/internal/backup"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/audit"
 	"waypoint/machine/admin/setup"
 )
 
@@ -54,46 +54,21 @@ func (b *Backup) Check(ctx context.Context, dialers ...cluster.Dialer) (problems
 	return problems
 }
 
-// checkObjects looks for what the layouts of the repositories require. Which objects have the data itself, and whether
-// these are intact, only restic and pgBackRest can tell when they restore.
+// checkObjects fails unless the bucket has all objects of a checkpoint. Whether their content is intact, only restic and
+// pgBackRest can tell when they restore.
 func (b *Backup) checkObjects(ctx context.Context, c *checkpointpb.Checkpoint) error {
-	failures := []error{blobs.Check(ctx, b.bucket.client, c)}
-	ofRestic := []string{"config", "keys/*", "index/*", "data/*/*"}
-	for _, v := range c.GetVolumes() {
-		snapshot := "snapshots/" + v.GetBackupId() + "*"
-		failures = append(failures, b.checkRepository(ctx, v.GetRepository(), append(ofRestic, snapshot)))
+	settings := b.archived.Store.Read().Bucket()
+	client, err := b.bucket.file.Client()
+	if err != nil {
+		return err
 	}
-	for _, db := range c.GetDatabases() {
-		required := append(ofRestic, "snapshots/*")
-		if db.GetRecord().GetSpec().GetEngine() == "postgres" {
-			required = []string{
-				"archive/*/archive.info*", "archive/*/*/*/*", "backup/*/backup.info*", "backup/*/*/backup.manifest*",
-			}
-		}
-		failures = append(failures, b.checkRepository(ctx, db.GetRepository(), required))
+	client.ReadAsOf(bucket.Times(fsm.ReadTimes(settings, b.bucket.readAt())))
+	found, err := new(audit.Checker).Check(ctx, client, settings, []*checkpointpb.Checkpoint{c})
+	if missing := found[c.GetId()]; len(missing) > 0 {
+		return fmt.Errorf("the bucket lacks %s. If it keeps versions, add -at with a time before that was deleted",
+			backup.DescribeMissing(missing))
 	}
-	return errors.Join(failures...)
-}
-
-// checkRepository fails unless each pattern matches an object. It accepts a repository in another bucket.
-func (b *Backup) checkRepository(ctx context.Context, repository *checkpointpb.Repository, patterns []string) error {
-	place, isInBucket := b.archived.Store.Read().Bucket().PlaceOf(repository.GetStore())
-	if !isInBucket {
-		return nil
-	}
-	for object, err := range b.bucket.client.List(ctx, place.Path()) {
-		if err != nil {
-			return err
-		}
-		patterns = slices.DeleteFunc(patterns, func(pattern string) bool {
-			matches, _ := path.Match(pattern, strings.TrimPrefix(object.Name, place.Path()+"/"))
-			return matches
-		})
-		if len(patterns) == 0 {
-			return nil
-		}
-	}
-	return fmt.Errorf("%s lacks %s", repository.GetStore().Location(), strings.Join(patterns, ", "))
+	return err
 }
 
 // needs returns the CPU architectures and the room that the sites need.

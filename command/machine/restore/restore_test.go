@@ -81,7 +81,7 @@ func (w *world) dialOld(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func (w *world) tryLoad(options Options) (*Backup, error) {
-	b, err := Open(w.Context(), w.file)
+	b, err := Open(w.Context(), w.file, time.Time{})
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ func TestWrongFileAndMissingObjectsAreNamed(t *testing.T) {
 	var err error
 	other.Identity, err = bucket.NewIdentity()
 	must.NoError(t, err)
-	_, err = Open(t.Context(), &recovery.File{Store: w.file.Store, Secrets: other})
+	_, err = Open(t.Context(), &recovery.File{Store: w.file.Store, Secrets: other}, time.Time{})
 	wantText(t, err, "the recovery file opens none of the backups in s3://backups/wp")
 }
 

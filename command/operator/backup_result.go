@@ -1,0 +1,138 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/bucketpb"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/backup"
+	"waypoint/internal/bucket/recovery"
+)
+
+// BackupResult says what a BackupSetup has done.
+type BackupResult struct {
+	Location   string `json:"location"`
+	Versioning string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
+	// DeletesVersions is "yes", "no" or "unknown" for the store's key, if Versioning is "on".
+	DeletesVersions string `json:"deletesVersions,omitempty"`
+	RecoveryFile    string `json:"recoveryFile"`
+	NewKey          bool   `json:"newKey,omitempty"`
+	MarkCleared     bool   `json:"markCleared,omitempty"`
+	EarlierFile     string `json:"earlierFile,omitempty"` // the new name of the file that had this path
+	Every           string `json:"every,omitempty"`       // like the next two, it is empty unless the command has set one of them
+	MinKeep         string `json:"minKeep,omitempty"`
+	TestEvery       string `json:"testEvery,omitempty"`
+}
+
+func (r *BackupResult) noteVersions(answer *bucketpb.SetupResponse) {
+	r.Versioning = map[bucketpb.Versioning]string{
+		bucketpb.Versioning_VERSIONING_UNSPECIFIED: "unknown",
+		bucketpb.Versioning_VERSIONING_OFF:         "off",
+		bucketpb.Versioning_VERSIONING_ON:          "on",
+	}[answer.GetVersioning()]
+	switch deletion := answer.GetVersionDeletion(); {
+	case deletion == bucketpb.VersionDeletion_VERSION_DELETION_ALLOWED:
+		r.Versioning, r.DeletesVersions = "on", "yes"
+	case deletion == bucketpb.VersionDeletion_VERSION_DELETION_REFUSED:
+		r.Versioning, r.DeletesVersions = "on", "no"
+	case r.Versioning == "on":
+		r.DeletesVersions = "unknown"
+	}
+}
+
+func (r *BackupResult) clearMark(ctx context.Context, cc grpc.ClientConnInterface) error {
+	answer, err := bucketpb.NewBucketServiceClient(cc).ClearMark(ctx, &bucketpb.ClearMarkRequest{})
+	if err != nil {
+		return fmt.Errorf("clear the mark of the restored cluster: %w", err)
+	}
+	r.Location, r.MarkCleared = answer.GetSettings().Location(), true
+	return nil
+}
+
+func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterface, schedule *bucketpb.Schedule) error {
+	answer, err := bucketpb.NewBucketServiceClient(cc).SetSchedule(ctx, schedule)
+	if errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, "-every, -min-keep and -test-every need release 0.5 on all servers: upgrade them first")
+	}
+	if err != nil {
+		return fmt.Errorf("set the schedule of backups: %w", err)
+	}
+	r.Location = answer.GetSettings().Location()
+	r.Every = amount.Span(backup.Every(answer.GetSettings()))
+	r.MinKeep = amount.Span(backup.MinKeep(answer.GetSettings()))
+	r.TestEvery = byWorkspaceSize
+	if every := answer.GetSettings().GetSchedule().GetTestEvery().AsDuration(); every > 0 {
+		r.TestEvery = amount.Span(every)
+	}
+	return nil
+}
+
+func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
+	answer, err := api.GetRecovery(ctx, &bucketpb.GetRecoveryRequest{})
+	if err != nil {
+		return fmt.Errorf("get the recovery file: %w", err)
+	}
+	settings := answer.GetSettings()
+	r.Location = settings.Location()
+	file := &recovery.File{Store: settings.GetStore(), Secrets: answer.GetSecrets(), Folder: settings.GetFolder()}
+	file.Signed = settings.GetSigned()
+	if r.EarlierFile, err = file.Save(r.RecoveryFile); err != nil {
+		return fmt.Errorf("write the recovery file: %w", err)
+	}
+	return nil
+}
+
+// Show prints the result for people.
+func (r *BackupResult) Show(w io.Writer) {
+	w = output.Escaping(w)
+	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
+	if r.Every != "" {
+		fmt.Fprintf(w, "Each workspace gets one every %s. No project file lets these expire within %s.\n", r.Every, r.MinKeep)
+	}
+	if r.TestEvery != "" && r.TestEvery != byWorkspaceSize {
+		fmt.Fprintf(w, "A restore is tested every %s.\n", r.TestEvery)
+	}
+	if r.MarkCleared {
+		fmt.Fprintln(w, "The mark of the restored cluster is cleared. If both clusters run, their schedules and changes "+
+			"to DNS compete.")
+	}
+	if r.RecoveryFile == "" {
+		return
+	}
+	if text := r.aboutVersions(); text != "" {
+		fmt.Fprintln(w, text)
+	}
+	fmt.Fprintf(w, "\nThe recovery file is %s.\n", r.RecoveryFile)
+	fmt.Fprintln(w, "Only this file opens the backups. Move it to a safe place, and keep it out of Git and of builds.")
+	if r.NewKey {
+		fmt.Fprintln(w, "It has a new key, so replace all your copies. Earlier files still open the backups so far, and "+
+			"have the store's key until you replace that. All data is now being saved anew.")
+	}
+	if r.EarlierFile != "" {
+		fmt.Fprintf(w, "It has changed, so renew your copies. The earlier file is now %s.\n", r.EarlierFile)
+	}
+}
+
+// aboutVersions says whether the backups survive somebody who has the store's key. It returns "" if that was not tried.
+func (r *BackupResult) aboutVersions() string {
+	const danger = "root on a machine can delete all backups"
+	switch {
+	case r.DeletesVersions == "no":
+		return "The bucket keeps versions, and this key cannot delete them."
+	case r.DeletesVersions == "yes":
+		return "The bucket keeps versions, but this key can delete them, so " + danger + ". Forbid it s3:DeleteObjectVersion."
+	case r.Versioning == "on":
+		return "The bucket keeps versions. It is unknown whether this key can delete them: make sure that it cannot."
+	case r.Versioning == "off":
+		return "The bucket keeps no versions, so " + danger + ". Turn versioning on, if the store has it."
+	case r.Versioning == "unknown":
+		return "The store does not say whether the bucket keeps versions. If not, " + danger + "."
+	}
+	return ""
+}
