@@ -505,6 +505,8 @@ type LogHistoryStatus struct {
 	LostLines     uint64                 `protobuf:"varint,3,opt,name=lost_lines,json=lostLines,proto3" json:"lost_lines,omitempty"`             // that it could not write
 	UncopiedLines uint64                 `protobuf:"varint,4,opt,name=uncopied_lines,json=uncopiedLines,proto3" json:"uncopied_lines,omitempty"` // that no other node has taken
 	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`                                       // empty: writing and copying work
+	// shortened_at is when it last deleted or dropped lines because the disk was filling up. Since release 0.5.
+	ShortenedAt   *timestamppb.Timestamp `protobuf:"bytes,910,opt,name=shortened_at,json=shortenedAt,proto3" json:"shortened_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -572,6 +574,13 @@ func (x *LogHistoryStatus) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *LogHistoryStatus) GetShortenedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ShortenedAt
+	}
+	return nil
 }
 
 // LogDrainStatus describes a target to which a node sends log lines. Lines are counted since the node started.
@@ -3113,14 +3122,15 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\x10failed_dns_names\x18\x10 \x03(\tR\x0efailedDnsNames\"\x83\x01\n" +
 	"\tLogStatus\x12<\n" +
 	"\ahistory\x18\x01 \x01(\v2\".waypoint.cluster.LogHistoryStatusR\ahistory\x128\n" +
-	"\x06drains\x18\x02 \x03(\v2 .waypoint.cluster.LogDrainStatusR\x06drains\"\xb8\x01\n" +
+	"\x06drains\x18\x02 \x03(\v2 .waypoint.cluster.LogDrainStatusR\x06drains\"\xf8\x01\n" +
 	"\x10LogHistoryStatus\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x122\n" +
 	"\x06oldest\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\x12\x1d\n" +
 	"\n" +
 	"lost_lines\x18\x03 \x01(\x04R\tlostLines\x12%\n" +
 	"\x0euncopied_lines\x18\x04 \x01(\x04R\runcopiedLines\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\"\x9d\x01\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12>\n" +
+	"\fshortened_at\x18\x8e\a \x01(\v2\x1a.google.protobuf.TimestampR\vshortenedAt\"\x9d\x01\n" +
 	"\x0eLogDrainStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3421,83 +3431,84 @@ var file_api_clusterpb_cluster_proto_depIdxs = []int32{
 	5,  // 9: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
 	6,  // 10: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
 	47, // 11: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
-	48, // 12: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
-	47, // 13: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
-	3,  // 14: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
-	10, // 15: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
-	48, // 16: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	47, // 17: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	1,  // 18: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
-	1,  // 19: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
-	1,  // 20: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
-	3,  // 21: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
-	21, // 22: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
-	22, // 23: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
-	23, // 24: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
-	24, // 25: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	46, // 26: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
-	49, // 27: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
-	46, // 28: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
-	46, // 29: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
-	47, // 30: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
-	47, // 31: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
-	27, // 32: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
-	28, // 33: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
-	24, // 34: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	0,  // 35: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
-	47, // 36: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
-	22, // 37: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
-	23, // 38: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
-	1,  // 39: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
-	1,  // 40: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
-	22, // 41: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
-	35, // 42: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	48, // 43: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
-	47, // 44: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
-	1,  // 45: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
-	1,  // 46: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
-	47, // 47: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
-	47, // 48: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
-	47, // 49: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
-	46, // 50: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
-	1,  // 51: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
-	40, // 52: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
-	47, // 53: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
-	45, // 54: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
-	49, // 55: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
-	8,  // 56: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
-	11, // 57: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
-	13, // 58: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
-	17, // 59: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
-	25, // 60: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
-	29, // 61: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
-	19, // 62: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
-	31, // 63: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
-	33, // 64: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
-	41, // 65: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
-	43, // 66: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
-	36, // 67: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
-	38, // 68: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	15, // 69: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
-	9,  // 70: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
-	12, // 71: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
-	14, // 72: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
-	18, // 73: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
-	26, // 74: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
-	30, // 75: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
-	20, // 76: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
-	32, // 77: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
-	34, // 78: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
-	42, // 79: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
-	44, // 80: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
-	37, // 81: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
-	39, // 82: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	16, // 83: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
-	70, // [70:84] is the sub-list for method output_type
-	56, // [56:70] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	47, // 12: waypoint.cluster.LogHistoryStatus.shortened_at:type_name -> google.protobuf.Timestamp
+	48, // 13: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
+	47, // 14: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
+	3,  // 15: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
+	10, // 16: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
+	48, // 17: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	47, // 18: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	1,  // 19: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
+	1,  // 20: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
+	1,  // 21: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
+	3,  // 22: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
+	21, // 23: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
+	22, // 24: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
+	23, // 25: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
+	24, // 26: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	46, // 27: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
+	49, // 28: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
+	46, // 29: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
+	46, // 30: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
+	47, // 31: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
+	47, // 32: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
+	27, // 33: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
+	28, // 34: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
+	24, // 35: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	0,  // 36: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
+	47, // 37: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
+	22, // 38: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
+	23, // 39: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
+	1,  // 40: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
+	1,  // 41: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
+	22, // 42: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
+	35, // 43: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	48, // 44: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
+	47, // 45: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
+	1,  // 46: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
+	1,  // 47: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
+	47, // 48: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
+	47, // 49: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
+	47, // 50: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
+	46, // 51: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
+	1,  // 52: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
+	40, // 53: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
+	47, // 54: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
+	45, // 55: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
+	49, // 56: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
+	8,  // 57: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
+	11, // 58: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
+	13, // 59: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
+	17, // 60: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
+	25, // 61: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
+	29, // 62: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
+	19, // 63: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
+	31, // 64: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
+	33, // 65: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
+	41, // 66: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
+	43, // 67: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
+	36, // 68: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
+	38, // 69: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	15, // 70: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
+	9,  // 71: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
+	12, // 72: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
+	14, // 73: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
+	18, // 74: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
+	26, // 75: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
+	30, // 76: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
+	20, // 77: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
+	32, // 78: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
+	34, // 79: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
+	42, // 80: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
+	44, // 81: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
+	37, // 82: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
+	39, // 83: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	16, // 84: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
+	71, // [71:85] is the sub-list for method output_type
+	57, // [57:71] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_api_clusterpb_cluster_proto_init() }
