@@ -283,6 +283,8 @@ type InUseResponse struct {
 	Digests       []string               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`                                    // of images that were pushed after their build
 	Deployments   []string               `protobuf:"bytes,2,rep,name=deployments,proto3" json:"deployments,omitempty"`                            // IDs; images that were pushed for a deployment have its ID as tag
 	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty: there are no more
+	// sources are the builds in other registries that the deployments' images were made from, such as "nginx:1@sha256:...".
+	Sources       []string `protobuf:"bytes,910,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -338,6 +340,13 @@ func (x *InUseResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *InUseResponse) GetSources() []string {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
 var File_api_imagepb_image_proto protoreflect.FileDescriptor
 
 const file_api_imagepb_image_proto_rawDesc = "" +
@@ -360,11 +369,12 @@ const file_api_imagepb_image_proto_rawDesc = "" +
 	"\fInUseRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"s\n" +
+	"page_token\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"\x8e\x01\n" +
 	"\rInUseResponse\x12\x18\n" +
 	"\adigests\x18\x01 \x03(\tR\adigests\x12 \n" +
 	"\vdeployments\x18\x02 \x03(\tR\vdeployments\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken2\xc2\x02\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x19\n" +
+	"\asources\x18\x8e\a \x03(\tR\asources2\xc2\x02\n" +
 	"\fImageService\x12M\n" +
 	"\aProvide\x12\x15.waypoint.image.Offer\x1a\x17.waypoint.image.Request\"\x0e\xea\xe0\x18\n" +
 	"\n" +

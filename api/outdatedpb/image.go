@@ -47,8 +47,10 @@ func (x *Image) Summary() string {
 		return "newer build"
 	case len(x.GetFinding().GetNewerVersions()) > 0:
 		return "newer version"
-	case x.GetState() == State_STATE_CURRENT && x.Failure() == "":
-		return "up to date"
+	case x.GetState() != State_STATE_CURRENT || x.Failure() != "":
+		return "unknown"
+	case x.GetFinding().GetCaveat() != "":
+		return "check by hand"
 	}
-	return "unknown"
+	return "up to date"
 }

@@ -363,6 +363,11 @@ type Finding struct {
 	// newer_versions has the highest tag of the same major version and the highest of all, if these are newer.
 	NewerVersions []string `protobuf:"bytes,7,rep,name=newer_versions,json=newerVersions,proto3" json:"newer_versions,omitempty"`
 	VersionsError string   `protobuf:"bytes,8,opt,name=versions_error,json=versionsError,proto3" json:"versions_error,omitempty"`
+	// versions_checked_at is when the registry was asked for newer_versions, which an update does not always do. Since
+	// node version 7.
+	VersionsCheckedAt *timestamppb.Timestamp `protobuf:"bytes,910,opt,name=versions_checked_at,json=versionsCheckedAt,proto3" json:"versions_checked_at,omitempty"`
+	// caveat says for display why the app may be old although nothing newer is found. Since node version 7.
+	Caveat        string `protobuf:"bytes,911,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +454,20 @@ func (x *Finding) GetNewerVersions() []string {
 func (x *Finding) GetVersionsError() string {
 	if x != nil {
 		return x.VersionsError
+	}
+	return ""
+}
+
+func (x *Finding) GetVersionsCheckedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.VersionsCheckedAt
+	}
+	return nil
+}
+
+func (x *Finding) GetCaveat() string {
+	if x != nil {
+		return x.Caveat
 	}
 	return ""
 }
@@ -779,7 +798,7 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\x04note\x18\x06 \x01(\tR\x04note\x124\n" +
 	"\afinding\x18\a \x01(\v2\x1a.waypoint.outdated.FindingR\afinding\x12>\n" +
 	"\rfirst_seen_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\vfirstSeenAt\x12\x14\n" +
-	"\x05tried\x18\t \x03(\tR\x05tried\"\x8a\x02\n" +
+	"\x05tried\x18\t \x03(\tR\x05tried\"\xf7\x02\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\x03tag\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03tag\x12\x16\n" +
@@ -789,7 +808,9 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\n" +
 	"same_build\x18\x06 \x01(\bR\tsameBuild\x12+\n" +
 	"\x0enewer_versions\x18\a \x03(\tB\x04\x80\xe1\x18\x02R\rnewerVersions\x12,\n" +
-	"\x0eversions_error\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\rversionsError\"E\n" +
+	"\x0eversions_error\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\rversionsError\x12K\n" +
+	"\x13versions_checked_at\x18\x8e\a \x01(\v2\x1a.google.protobuf.TimestampR\x11versionsCheckedAt\x12\x1e\n" +
+	"\x06caveat\x18\x8f\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x06caveat\"E\n" +
 	"\vListRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"L\n" +
@@ -864,21 +885,22 @@ var file_api_outdatedpb_outdated_proto_depIdxs = []int32{
 	0,  // 5: waypoint.outdated.Image.state:type_name -> waypoint.outdated.State
 	4,  // 6: waypoint.outdated.Image.finding:type_name -> waypoint.outdated.Finding
 	11, // 7: waypoint.outdated.Image.first_seen_at:type_name -> google.protobuf.Timestamp
-	1,  // 8: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
-	13, // 9: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 10: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
-	2,  // 11: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
-	5,  // 12: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
-	7,  // 13: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
-	9,  // 14: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
-	6,  // 15: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
-	8,  // 16: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
-	10, // 17: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 8: waypoint.outdated.Finding.versions_checked_at:type_name -> google.protobuf.Timestamp
+	1,  // 9: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
+	13, // 10: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 11: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
+	2,  // 12: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
+	5,  // 13: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
+	7,  // 14: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
+	9,  // 15: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
+	6,  // 16: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
+	8,  // 17: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
+	10, // 18: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_outdatedpb_outdated_proto_init() }
