@@ -1123,8 +1123,10 @@ type Service struct {
 	ImageHealth      *HealthCheck `protobuf:"bytes,800,opt,name=image_health,json=imageHealth,proto3" json:"image_health,omitempty"`
 	MaxEarlyFailures uint32       `protobuf:"varint,801,opt,name=max_early_failures,json=maxEarlyFailures,proto3" json:"max_early_failures,omitempty"` // see Deployment.early_failures; 0: no limit
 	ExtraPorts       []uint32     `protobuf:"varint,8,rep,packed,name=extra_ports,json=extraPorts,proto3" json:"extra_ports,omitempty"`                // that have URLs too; since node version 6
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// max_start is the longest time that a runner waits for a new instance which makes progress. Unset: its default.
+	MaxStart      *durationpb.Duration `protobuf:"bytes,920,opt,name=max_start,json=maxStart,proto3" json:"max_start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -1223,6 +1225,13 @@ func (x *Service) GetMaxEarlyFailures() uint32 {
 func (x *Service) GetExtraPorts() []uint32 {
 	if x != nil {
 		return x.ExtraPorts
+	}
+	return nil
+}
+
+func (x *Service) GetMaxStart() *durationpb.Duration {
+	if x != nil {
+		return x.MaxStart
 	}
 	return nil
 }
@@ -5872,7 +5881,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"entrypoint\x12\x14\n" +
 	"\x05built\x18\x05 \x01(\tR\x05built\x12\x19\n" +
 	"\benv_port\x18\x06 \x01(\rR\aenvPort\x12!\n" +
-	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\xa7\x03\n" +
+	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\xe0\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\bR\x06worker\x12\x1f\n" +
@@ -5886,7 +5895,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\fimage_health\x18\xa0\x06 \x01(\v2 .waypoint.deployment.HealthCheckR\vimageHealth\x12-\n" +
 	"\x12max_early_failures\x18\xa1\x06 \x01(\rR\x10maxEarlyFailures\x12%\n" +
 	"\vextra_ports\x18\b \x03(\rB\x04\x80\xe1\x18\x10R\n" +
-	"extraPorts\"\xe0\x01\n" +
+	"extraPorts\x127\n" +
+	"\tmax_start\x18\x98\a \x01(\v2\x19.google.protobuf.DurationR\bmaxStart\"\xe0\x01\n" +
 	"\vHealthCheck\x12\x19\n" +
 	"\x04http\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04http\x12\x10\n" +
 	"\x03tcp\x18\x02 \x01(\bR\x03tcp\x12$\n" +
@@ -6530,168 +6540,169 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
 	76,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
 	16,  // 14: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
-	76,  // 15: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	76,  // 16: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	73,  // 17: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	9,   // 18: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
-	0,   // 19: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	74,  // 20: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 21: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	74,  // 22: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	15,  // 23: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	24,  // 24: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	23,  // 25: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	21,  // 26: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	75,  // 27: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	75,  // 28: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	38,  // 29: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	3,   // 30: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	20,  // 31: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	74,  // 32: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	18,  // 33: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	19,  // 34: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	1,   // 35: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	76,  // 36: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 37: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	74,  // 38: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	73,  // 39: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	21,  // 40: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 41: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	73,  // 42: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 43: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	76,  // 44: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	76,  // 45: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	25,  // 46: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	74,  // 47: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 48: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	73,  // 49: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 50: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 51: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	74,  // 52: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 53: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	75,  // 54: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	73,  // 55: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 56: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	77,  // 57: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	74,  // 58: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	74,  // 59: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	74,  // 60: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	74,  // 61: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	29,  // 62: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 63: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	74,  // 64: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	28,  // 65: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	25,  // 66: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	74,  // 67: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	74,  // 68: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	73,  // 69: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 70: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 71: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 72: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 73: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 74: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 75: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 76: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	73,  // 77: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 78: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	73,  // 79: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 80: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	73,  // 81: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 82: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 83: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	24,  // 84: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	23,  // 85: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	38,  // 86: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	21,  // 87: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 88: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	18,  // 89: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 90: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	17,  // 91: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 92: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 93: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 94: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 95: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	17,  // 96: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 97: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 98: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	73,  // 99: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	17,  // 100: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	73,  // 101: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 102: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 103: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 104: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 105: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	73,  // 106: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	26,  // 107: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	73,  // 108: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	27,  // 109: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	73,  // 110: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	73,  // 111: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 112: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	17,  // 113: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	26,  // 114: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	17,  // 115: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	72,  // 116: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
-	59,  // 117: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	25,  // 118: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	22,  // 119: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	74,  // 120: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	74,  // 121: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	58,  // 122: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	65,  // 123: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	63,  // 124: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	61,  // 125: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	62,  // 126: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 127: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	74,  // 128: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	73,  // 129: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	74,  // 130: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	64,  // 131: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	64,  // 132: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	73,  // 133: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	73,  // 134: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 135: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 136: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 137: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	30,  // 138: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	32,  // 139: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	34,  // 140: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	36,  // 141: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	39,  // 142: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	41,  // 143: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	43,  // 144: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	45,  // 145: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	47,  // 146: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	49,  // 147: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	51,  // 148: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	53,  // 149: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	55,  // 150: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	57,  // 151: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	70,  // 152: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	68,  // 153: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	66,  // 154: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	31,  // 155: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	33,  // 156: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	35,  // 157: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	37,  // 158: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	40,  // 159: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	42,  // 160: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	44,  // 161: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	46,  // 162: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	48,  // 163: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	50,  // 164: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	52,  // 165: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	54,  // 166: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	56,  // 167: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	60,  // 168: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	71,  // 169: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	69,  // 170: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	67,  // 171: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	155, // [155:172] is the sub-list for method output_type
-	138, // [138:155] is the sub-list for method input_type
-	138, // [138:138] is the sub-list for extension type_name
-	138, // [138:138] is the sub-list for extension extendee
-	0,   // [0:138] is the sub-list for field type_name
+	76,  // 15: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
+	76,  // 16: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	76,  // 17: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	73,  // 18: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	9,   // 19: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	0,   // 20: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
+	74,  // 21: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 22: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	74,  // 23: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	15,  // 24: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	24,  // 25: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	23,  // 26: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	21,  // 27: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	75,  // 28: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	75,  // 29: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	38,  // 30: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	3,   // 31: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	20,  // 32: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	74,  // 33: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	18,  // 34: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	19,  // 35: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	1,   // 36: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
+	76,  // 37: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 38: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	74,  // 39: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	73,  // 40: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	21,  // 41: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 42: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	73,  // 43: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 44: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	76,  // 45: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	76,  // 46: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	25,  // 47: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	74,  // 48: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 49: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	73,  // 50: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 51: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 52: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	74,  // 53: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	74,  // 54: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	75,  // 55: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	73,  // 56: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 57: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	77,  // 58: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	74,  // 59: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	74,  // 60: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	74,  // 61: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	74,  // 62: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	29,  // 63: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 64: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	74,  // 65: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	28,  // 66: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	25,  // 67: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	74,  // 68: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	74,  // 69: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	73,  // 70: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 71: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 72: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 73: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 74: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 75: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 76: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 77: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	73,  // 78: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 79: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	73,  // 80: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 81: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	73,  // 82: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 83: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 84: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	24,  // 85: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	23,  // 86: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	38,  // 87: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	21,  // 88: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 89: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	18,  // 90: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 91: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	17,  // 92: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 93: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 94: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 95: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 96: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	17,  // 97: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 98: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 99: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	73,  // 100: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	17,  // 101: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	73,  // 102: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 103: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 104: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 105: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 106: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	73,  // 107: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	26,  // 108: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	73,  // 109: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	27,  // 110: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	73,  // 111: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	73,  // 112: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 113: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	17,  // 114: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	26,  // 115: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	17,  // 116: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	72,  // 117: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	59,  // 118: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	25,  // 119: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	22,  // 120: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	74,  // 121: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	74,  // 122: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	58,  // 123: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	65,  // 124: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	63,  // 125: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	61,  // 126: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	62,  // 127: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 128: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	74,  // 129: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	73,  // 130: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	74,  // 131: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	64,  // 132: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	64,  // 133: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	73,  // 134: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	73,  // 135: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 136: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 137: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 138: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 139: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	32,  // 140: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	34,  // 141: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	36,  // 142: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	39,  // 143: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	41,  // 144: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	43,  // 145: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	45,  // 146: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	47,  // 147: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	49,  // 148: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	51,  // 149: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	53,  // 150: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	55,  // 151: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	57,  // 152: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	70,  // 153: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	68,  // 154: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	66,  // 155: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	31,  // 156: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	33,  // 157: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	35,  // 158: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	37,  // 159: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	40,  // 160: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	42,  // 161: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	44,  // 162: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	46,  // 163: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	48,  // 164: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	50,  // 165: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	52,  // 166: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	54,  // 167: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	56,  // 168: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	60,  // 169: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	71,  // 170: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	69,  // 171: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	67,  // 172: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	156, // [156:173] is the sub-list for method output_type
+	139, // [139:156] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }

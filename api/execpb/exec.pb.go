@@ -1395,10 +1395,10 @@ const file_api_execpb_exec_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data\";\n" +
 	"\rForwardOutput\x12\x16\n" +
 	"\x06opened\x18\x01 \x01(\tR\x06opened\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data2\x8d\x02\n" +
-	"\x04Exec\x12U\n" +
-	"\aForward\x12\x1b.waypoint.exec.ForwardInput\x1a\x1c.waypoint.exec.ForwardOutput\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x03(\x010\x01\x12f\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data2\x8e\x02\n" +
+	"\x04Exec\x12V\n" +
+	"\aForward\x12\x1b.waypoint.exec.ForwardInput\x1a\x1c.waypoint.exec.ForwardOutput\"\f\xea\xe0\x18\b\n" +
+	"\x02\x02\x06\x10\x02(\x03(\x010\x01\x12f\n" +
 	"\fListSessions\x12\".waypoint.exec.ListSessionsRequest\x1a#.waypoint.exec.ListSessionsResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x02\x12F\n" +
 	"\x05Start\x12\x14.waypoint.exec.Input\x1a\x15.waypoint.exec.Output\"\f\xea\xe0\x18\b\n" +

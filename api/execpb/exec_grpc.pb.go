@@ -31,7 +31,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ExecClient interface {
 	// Forward connects to a port of an instance. The stream ends when the port has ended
-	// its direction.
+	// its direction. A job reaches only its own apps.
 	Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardInput, ForwardOutput], error)
 	// ListSessions lists the records of sessions, newest first.
 	ListSessions(ctx context.Context, in *ListSessionsRequest, opts ...grpc.CallOption) (*ListSessionsResponse, error)
@@ -87,7 +87,7 @@ type Exec_StartClient = grpc.BidiStreamingClient[Input, Output]
 // for forward compatibility.
 type ExecServer interface {
 	// Forward connects to a port of an instance. The stream ends when the port has ended
-	// its direction.
+	// its direction. A job reaches only its own apps.
 	Forward(grpc.BidiStreamingServer[ForwardInput, ForwardOutput]) error
 	// ListSessions lists the records of sessions, newest first.
 	ListSessions(context.Context, *ListSessionsRequest) (*ListSessionsResponse, error)

@@ -11,6 +11,7 @@ package jobpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -562,7 +563,12 @@ type Spec struct {
 	Import     *ImportWork     `protobuf:"bytes,861,opt,name=import,proto3" json:"import,omitempty"`
 	Backup     *BackupWork     `protobuf:"bytes,900,opt,name=backup,proto3" json:"backup,omitempty"`
 	// after names a job of the project that must succeed first. Otherwise this one is canceled. Since node version 7.
-	After         string `protobuf:"bytes,901,opt,name=after,proto3" json:"after,omitempty"`
+	After string `protobuf:"bytes,901,opt,name=after,proto3" json:"after,omitempty"`
+	// max_start replaces that of each app's service. Since node version 7.
+	MaxStart *durationpb.Duration `protobuf:"bytes,920,opt,name=max_start,json=maxStart,proto3" json:"max_start,omitempty"`
+	// skip_checks deploys a version although its image has moved a VOLUME, and does not compare its answers with those of
+	// the serving version. Since node version 7.
+	SkipChecks    bool `protobuf:"varint,921,opt,name=skip_checks,json=skipChecks,proto3" json:"skip_checks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +916,20 @@ func (x *Spec) GetAfter() string {
 		return x.After
 	}
 	return ""
+}
+
+func (x *Spec) GetMaxStart() *durationpb.Duration {
+	if x != nil {
+		return x.MaxStart
+	}
+	return nil
+}
+
+func (x *Spec) GetSkipChecks() bool {
+	if x != nil {
+		return x.SkipChecks
+	}
+	return false
 }
 
 // BackupWork says more about the backup of a workspace. Since node version 7.
@@ -2979,14 +2999,14 @@ var File_api_jobpb_job_proto protoreflect.FileDescriptor
 
 const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
+	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
 	"\x06Target\x12\x1b\n" +
 	"\trunner_id\x18\x01 \x01(\tR\brunnerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12>\n" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbc\x0f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x10\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -3043,7 +3063,10 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"newVolumes\x121\n" +
 	"\x06import\x18\xdd\x06 \x01(\v2\x18.waypoint.job.ImportWorkR\x06import\x121\n" +
 	"\x06backup\x18\x84\a \x01(\v2\x18.waypoint.job.BackupWorkR\x06backup\x12\x15\n" +
-	"\x05after\x18\x85\a \x01(\tR\x05after\x1a<\n" +
+	"\x05after\x18\x85\a \x01(\tR\x05after\x127\n" +
+	"\tmax_start\x18\x98\a \x01(\v2\x19.google.protobuf.DurationR\bmaxStart\x12 \n" +
+	"\vskip_checks\x18\x99\a \x01(\bR\n" +
+	"skipChecks\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
@@ -3368,8 +3391,9 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(*deploymentpb.Source)(nil),   // 38: waypoint.deployment.Source
 	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
 	(*deploymentpb.Fence)(nil),    // 40: waypoint.deployment.Fence
-	(backuppb.Reason)(0),          // 41: waypoint.backup.Reason
-	(*actorpb.Actor)(nil),         // 42: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
+	(backuppb.Reason)(0),          // 42: waypoint.backup.Reason
+	(*actorpb.Actor)(nil),         // 43: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
 	35, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
@@ -3388,52 +3412,53 @@ var file_api_jobpb_job_proto_depIdxs = []int32{
 	12, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
 	10, // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
 	8,  // 15: waypoint.job.Spec.backup:type_name -> waypoint.job.BackupWork
-	41, // 16: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
-	39, // 17: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
-	11, // 18: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
-	3,  // 19: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
-	13, // 20: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
-	4,  // 21: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	9,  // 22: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
-	39, // 23: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 24: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	39, // 25: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 26: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	39, // 27: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	39, // 28: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 29: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 30: waypoint.job.Job.state:type_name -> waypoint.job.State
-	19, // 31: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	39, // 32: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	39, // 33: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	39, // 34: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	23, // 35: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	42, // 36: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	21, // 37: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	22, // 38: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	39, // 39: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 40: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	20, // 41: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	20, // 42: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 43: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	20, // 44: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	20, // 45: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	20, // 46: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	25, // 47: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	27, // 48: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	29, // 49: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	31, // 50: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	33, // 51: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	26, // 52: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	28, // 53: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	30, // 54: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	32, // 55: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	34, // 56: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	52, // [52:57] is the sub-list for method output_type
-	47, // [47:52] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	41, // 16: waypoint.job.Spec.max_start:type_name -> google.protobuf.Duration
+	42, // 17: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
+	39, // 18: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
+	11, // 19: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
+	3,  // 20: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	13, // 21: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
+	4,  // 22: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	9,  // 23: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
+	39, // 24: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 25: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	39, // 26: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 27: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	39, // 28: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	39, // 29: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 30: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 31: waypoint.job.Job.state:type_name -> waypoint.job.State
+	19, // 32: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	39, // 33: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	39, // 34: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	39, // 35: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	23, // 36: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	43, // 37: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	21, // 38: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	22, // 39: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	39, // 40: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 41: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	20, // 42: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	20, // 43: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 44: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	20, // 45: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	20, // 46: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	20, // 47: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	25, // 48: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	27, // 49: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	29, // 50: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	31, // 51: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	33, // 52: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	26, // 53: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	28, // 54: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	30, // 55: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	32, // 56: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	34, // 57: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	53, // [53:58] is the sub-list for method output_type
+	48, // [48:53] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }

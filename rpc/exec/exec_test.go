@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -31,12 +32,16 @@ type cluster struct {
 	peers *sessiontest.Peers
 }
 
+func noTunnel(context.Context, *deploymentpb.Instance, uint32) (net.Conn, error) {
+	return nil, errs.New(errs.Unavailable, "there is no tunnel")
+}
+
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{f: rpctest.New(t), peers: &sessiontest.Peers{}}
 	c.b = sessiontest.NewNode(t, c.f, nil)
 	c.a = sessiontest.NewNode(t, c.f, nil, func(n *sessiontest.Node) rpctest.Service {
-		return exec.New(exec.Config{State: c.f.State(), NodeID: n.ID, Local: n, Row: n.Row, Peer: c.peers.Peer})
+		return exec.New(exec.Config{State: c.f.State(), NodeID: n.ID, Local: n, Row: n.Row, Peer: c.peers.Peer, Connect: noTunnel})
 	})
 	c.peers.Connect(c.b, c.a.ID)
 	return c

@@ -9,9 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/execpb"
+	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/internal/window"
+	"waypoint/rpc/call"
 	"waypoint/rpc/session/tunnel"
 )
 
@@ -73,6 +75,10 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 	tx, err := s.view(ctx)
 	if err != nil {
 		return nil, "", err
+	}
+	isJob := call.From(ctx).Caller == policypb.Caller_CALLER_JOB
+	if isJob && !isOfJob(ctx, tx, open.GetApp(), open.GetInstanceId()) {
+		return nil, "", errs.New(errs.PermissionDenied, "port-forward: a job may only connect to instances of its own apps")
 	}
 	if err := checkHold(ctx, tx, open.GetApp(), open.GetInstanceId()); err != nil {
 		return nil, "", err

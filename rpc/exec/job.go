@@ -7,6 +7,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 )
 
@@ -16,16 +17,20 @@ func (s *Service) checkJob(ctx context.Context, open *execpb.Open) error {
 	if err != nil {
 		return err
 	}
-	app := open.GetApp()
-	if id := open.GetInstanceId(); id != "" {
-		app = tx.Instance(id).GetApp()
-	}
 	attempt := call.From(ctx).Attempt
 	ownAttempt := open.GetJobId() == attempt.GetJobId() && open.GetJobAttempt() == attempt.GetAttempt()
-	if !ownAttempt || !isFor(tx.Job(attempt.GetJobId()).GetSpec(), app) {
+	if !ownAttempt || !isOfJob(ctx, tx, open.GetApp(), open.GetInstanceId()) {
 		return errs.New(errs.PermissionDenied, "exec: a job may only run commands in instances of its own apps")
 	}
 	return nil
+}
+
+// isOfJob reports whether an instance, or without one an app, belongs to the calling job's own apps.
+func isOfJob(ctx context.Context, tx *state.Tx, app *apppb.Ref, instanceID string) bool {
+	if instanceID != "" {
+		app = tx.Instance(instanceID).GetApp()
+	}
+	return isFor(tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec(), app)
 }
 
 func isFor(spec *jobpb.Spec, app *apppb.Ref) bool {

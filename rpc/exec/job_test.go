@@ -8,6 +8,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 	"waypoint/test/sessiontest"
 )
 
@@ -36,6 +37,24 @@ func TestJobReachesOnlyItsOwnApps(t *testing.T) {
 	caller, _ := c.startAs(t, own, &execpb.Open{App: sessiontest.Ref(), JobId: job.GetJobId(), JobAttempt: 1})
 	instance, _ := e.OpenExec()
 	converse(t, caller, instance, e)
+}
+
+func TestJobConnectsOnlyToPortsOfItsOwnApps(t *testing.T) {
+	c := newCluster(t)
+	_, token := sessiontest.Deploy(c.f)
+	e := c.attach(t, c.b, token, "", 1)
+	_, own := c.f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default"})
+	_, other := c.f.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "staging"})
+	for _, open := range []*execpb.ForwardOpen{{App: sessiontest.Ref()}, {InstanceId: e.ID}} {
+		for token, want := range map[string]errs.Kind{own: errs.Unavailable, other: errs.PermissionDenied} {
+			stream, err := execpb.NewExecClient(c.a.Server.Dial(token)).Forward(t.Context())
+			must.NoError(t, err)
+			must.NoError(t, stream.Send(&execpb.ForwardInput{Open: open}))
+			if _, err := stream.Recv(); !errs.Is(errs.FromStatus(err), want) {
+				t.Errorf("%v: got %v, want %v", open, err, want)
+			}
+		}
+	}
 }
 
 func TestOnlyItsJobEntersAHeldWorkspace(t *testing.T) {

@@ -247,7 +247,7 @@ func checkBackup(spec *jobpb.Spec) error {
 func needsVersion7(spec *jobpb.Spec) bool {
 	work := spec.GetCheckpoint()
 	return state.FirstRelease(spec) == "0.5" || spec.GetBackup() != nil || spec.GetAfter() != "" ||
-		work.GetExact() || work.GetKeepsPresent()
+		work.GetExact() || work.GetKeepsPresent() || spec.GetMaxStart() != nil || spec.GetSkipChecks()
 }
 
 // volumeName matches the names that Docker accepts for volumes.

@@ -232,7 +232,7 @@ var admitted = map[string]string{
 	"waypoint.logs.Logs/Volume":       "user",
 	"waypoint.exec.Exec/ListSessions": "user",
 	"waypoint.exec.Exec/Start":        "user job",
-	"waypoint.exec.Exec/Forward":      "user",
+	"waypoint.exec.Exec/Forward":      "user job",
 
 	"waypoint.usage.UsageService/List":           "user",
 	"waypoint.usage.UsageService/History":        "user",
