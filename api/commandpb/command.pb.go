@@ -11180,6 +11180,7 @@ type PatchStart struct {
 	Names         []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
 	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	WindowEnd     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=window_end,json=windowEnd,proto3" json:"window_end,omitempty"`
+	RebootOnly    bool                   `protobuf:"varint,910,opt,name=reboot_only,json=rebootOnly,proto3" json:"reboot_only,omitempty"` // since node version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11240,6 +11241,13 @@ func (x *PatchStart) GetWindowEnd() *timestamppb.Timestamp {
 		return x.WindowEnd
 	}
 	return nil
+}
+
+func (x *PatchStart) GetRebootOnly() bool {
+	if x != nil {
+		return x.RebootOnly
+	}
+	return false
 }
 
 // PatchCancel lets a round begin no further machine. If no round runs, it forgets the failure of the last one.
@@ -13068,14 +13076,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\"#\n" +
 	"\rMachineResume\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x83\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xa5\x01\n" +
 	"\n" +
 	"PatchStart\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x129\n" +
 	"\n" +
-	"window_end\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\twindowEnd\"\r\n" +
+	"window_end\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\twindowEnd\x12 \n" +
+	"\vreboot_only\x18\x8e\a \x01(\bR\n" +
+	"rebootOnly\"\r\n" +
 	"\vPatchCancel\"B\n" +
 	"\fPatchAdvance\x122\n" +
 	"\x05round\x18\x01 \x01(\v2\x1c.waypoint.machine.PatchRoundR\x05round\"\xdf\x01\n" +

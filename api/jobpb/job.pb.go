@@ -54,6 +54,7 @@ const (
 	Operation_OPERATION_DATABASE_REPAIR   Operation = 260 // give a database a member on each machine that should have one; needs no project file
 	Operation_OPERATION_DATABASE_UPGRADE  Operation = 730 // copy a database to a newer major version, and replace it; since node version 6
 	Operation_OPERATION_MACHINE           Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
+	Operation_OPERATION_EVACUATE          Operation = 915 // start the apps of a lost machine elsewhere; without a project, made by the cluster; since node version 7
 	Operation_OPERATION_VOLUME_PLACE      Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
 	Operation_OPERATION_INIT              Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
 	Operation_OPERATION_WORKSPACE_FORK    Operation = 300 // give a new workspace copies of the data and configuration of another one; needs no project file
@@ -93,6 +94,7 @@ var (
 		260: "OPERATION_DATABASE_REPAIR",
 		730: "OPERATION_DATABASE_UPGRADE",
 		261: "OPERATION_MACHINE",
+		915: "OPERATION_EVACUATE",
 		270: "OPERATION_VOLUME_PLACE",
 		290: "OPERATION_INIT",
 		300: "OPERATION_WORKSPACE_FORK",
@@ -129,6 +131,7 @@ var (
 		"OPERATION_DATABASE_REPAIR":   260,
 		"OPERATION_DATABASE_UPGRADE":  730,
 		"OPERATION_MACHINE":           261,
+		"OPERATION_EVACUATE":          915,
 		"OPERATION_VOLUME_PLACE":      270,
 		"OPERATION_INIT":              290,
 		"OPERATION_WORKSPACE_FORK":    300,
@@ -397,20 +400,22 @@ type MachineWork_Action int32
 
 const (
 	MachineWork_ACTION_UNSPECIFIED MachineWork_Action = 0
-	MachineWork_ACTION_DRAIN       MachineWork_Action = 1 // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
-	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2 // Let the swarm use the machine again.
-	MachineWork_ACTION_SPREAD      MachineWork_Action = 3 // Give the machine its share of each service's instances.
-	MachineWork_ACTION_PREPARE     MachineWork_Action = 4 // Only start the replacements, and wait until they are ready.
+	MachineWork_ACTION_DRAIN       MachineWork_Action = 1   // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
+	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2   // Let the swarm use the machine again.
+	MachineWork_ACTION_SPREAD      MachineWork_Action = 3   // Give the machine its share of each service's instances.
+	MachineWork_ACTION_PREPARE     MachineWork_Action = 4   // Only start the replacements, and wait until they are ready.
+	MachineWork_ACTION_EVACUATE    MachineWork_Action = 910 // Replace the instances of a lost machine. Only OPERATION_EVACUATE has it.
 )
 
 // Enum value maps for MachineWork_Action.
 var (
 	MachineWork_Action_name = map[int32]string{
-		0: "ACTION_UNSPECIFIED",
-		1: "ACTION_DRAIN",
-		2: "ACTION_ACTIVATE",
-		3: "ACTION_SPREAD",
-		4: "ACTION_PREPARE",
+		0:   "ACTION_UNSPECIFIED",
+		1:   "ACTION_DRAIN",
+		2:   "ACTION_ACTIVATE",
+		3:   "ACTION_SPREAD",
+		4:   "ACTION_PREPARE",
+		910: "ACTION_EVACUATE",
 	}
 	MachineWork_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -418,6 +423,7 @@ var (
 		"ACTION_ACTIVATE":    2,
 		"ACTION_SPREAD":      3,
 		"ACTION_PREPARE":     4,
+		"ACTION_EVACUATE":    910,
 	}
 )
 
@@ -3135,18 +3141,19 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\bForkWork\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12$\n" +
-	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\xfa\x01\n" +
+	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\x91\x02\n" +
 	"\vMachineWork\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
 	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"n\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"\x84\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_DRAIN\x10\x01\x12\x13\n" +
 	"\x0fACTION_ACTIVATE\x10\x02\x12\x11\n" +
 	"\rACTION_SPREAD\x10\x03\x12\x12\n" +
-	"\x0eACTION_PREPARE\x10\x04\"\xc0\x01\n" +
+	"\x0eACTION_PREPARE\x10\x04\x12\x14\n" +
+	"\x0fACTION_EVACUATE\x10\x8e\a\"\xc0\x01\n" +
 	"\fDatabaseWork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02as\x18\x02 \x01(\tR\x02as\x12*\n" +
@@ -3270,7 +3277,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xa2\a\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xbb\a\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -3294,7 +3301,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
 	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x1f\n" +
 	"\x1aOPERATION_DATABASE_UPGRADE\x10\xda\x05\x12\x16\n" +
-	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x1b\n" +
+	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x17\n" +
+	"\x12OPERATION_EVACUATE\x10\x93\a\x12\x1b\n" +
 	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02\x12\x13\n" +
 	"\x0eOPERATION_INIT\x10\xa2\x02\x12\x1d\n" +
 	"\x18OPERATION_WORKSPACE_FORK\x10\xac\x02\x12 \n" +

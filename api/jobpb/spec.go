@@ -91,6 +91,9 @@ func (x *Spec) RollsBackData() bool { return x.GetOperation() == Operation_OPERA
 // AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.
 func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERATION_MACHINE }
 
+// Evacuates reports whether the job makes the swarm replace the instances of a lost machine.
+func (x *Spec) Evacuates() bool { return x.GetOperation() == Operation_OPERATION_EVACUATE }
+
 // PlacesVolumes reports whether the job sends the apps of a workspace to the writers of their volumes with copies.
 func (x *Spec) PlacesVolumes() bool { return x.GetOperation() == Operation_OPERATION_VOLUME_PLACE }
 

@@ -55,6 +55,8 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_VOLUME_FILES:   servesFiles | leavesInstances | sharesWorkspace | needsNoSlot,
 	// Apps are down until their volumes are placed, so this job waits for no other.
 	Operation_OPERATION_VOLUME_PLACE: leavesInstances | sharesWorkspace | needsNoSlot,
+	// The same holds for the apps of a lost machine.
+	Operation_OPERATION_EVACUATE: leavesInstances | sharesWorkspace | needsNoSlot,
 
 	Operation_OPERATION_WORKSPACE_FORK:    hasParts | repeatable,
 	Operation_OPERATION_WORKSPACE_DESTROY: hasParts | repeatable | letsAppsSleep,

@@ -3656,7 +3656,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
-	"\fNETWORK_MESH\x10\x022\xbb\t\n" +
+	"\fNETWORK_MESH\x10\x022\x95\n" +
+	"\n" +
 	"\x0eMachineService\x12i\n" +
 	"\vGetSettings\x12$.waypoint.machine.GetSettingsRequest\x1a%.waypoint.machine.GetSettingsResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12g\n" +
@@ -3679,6 +3680,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06Resume\x12\x1f.waypoint.machine.ResumeRequest\x1a .waypoint.machine.ResumeResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12U\n" +
 	"\x05Patch\x12\x1e.waypoint.machine.PatchRequest\x1a\x1f.waypoint.machine.PatchResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x05\x12X\n" +
+	"\x06Reboot\x12\x1f.waypoint.machine.RebootRequest\x1a .waypoint.machine.RebootResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12X\n" +
 	"\x06Report\x12\x1f.waypoint.machine.ReportRequest\x1a .waypoint.machine.ReportResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\a\x10\x02(\b\x12Y\n" +
@@ -3760,7 +3763,9 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*PatchRound)(nil),            // 57: waypoint.machine.PatchRound
 	(*copiespb.Volume)(nil),       // 58: waypoint.copies.Volume
 	(*PatchRequest)(nil),          // 59: waypoint.machine.PatchRequest
-	(*PatchResponse)(nil),         // 60: waypoint.machine.PatchResponse
+	(*RebootRequest)(nil),         // 60: waypoint.machine.RebootRequest
+	(*PatchResponse)(nil),         // 61: waypoint.machine.PatchResponse
+	(*RebootResponse)(nil),        // 62: waypoint.machine.RebootResponse
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
@@ -3833,23 +3838,25 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	37, // 67: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
 	39, // 68: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
 	59, // 69: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
-	41, // 70: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	43, // 71: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	20, // 72: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	22, // 73: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	24, // 74: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	26, // 75: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	28, // 76: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	30, // 77: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	32, // 78: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	34, // 79: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
-	38, // 80: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	40, // 81: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	60, // 82: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
-	42, // 83: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	44, // 84: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	72, // [72:85] is the sub-list for method output_type
-	59, // [59:72] is the sub-list for method input_type
+	60, // 70: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
+	41, // 71: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	43, // 72: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	20, // 73: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	22, // 74: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	24, // 75: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	26, // 76: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	28, // 77: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	30, // 78: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	32, // 79: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	34, // 80: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	38, // 81: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	40, // 82: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	61, // 83: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
+	62, // 84: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
+	42, // 85: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	44, // 86: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	73, // [73:87] is the sub-list for method output_type
+	59, // [59:73] is the sub-list for method input_type
 	59, // [59:59] is the sub-list for extension type_name
 	59, // [59:59] is the sub-list for extension extendee
 	0,  // [0:59] is the sub-list for field type_name

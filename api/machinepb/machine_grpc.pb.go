@@ -32,6 +32,7 @@ const (
 	MachineService_Drain_FullMethodName       = "/waypoint.machine.MachineService/Drain"
 	MachineService_Resume_FullMethodName      = "/waypoint.machine.MachineService/Resume"
 	MachineService_Patch_FullMethodName       = "/waypoint.machine.MachineService/Patch"
+	MachineService_Reboot_FullMethodName      = "/waypoint.machine.MachineService/Reboot"
 	MachineService_Report_FullMethodName      = "/waypoint.machine.MachineService/Report"
 	MachineService_Watch_FullMethodName       = "/waypoint.machine.MachineService/Watch"
 )
@@ -60,6 +61,8 @@ type MachineServiceClient interface {
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
 	// Patch starts or cancels a round of patching, and does not wait for it. List shows its progress.
 	Patch(ctx context.Context, in *PatchRequest, opts ...grpc.CallOption) (*PatchResponse, error)
+	// Reboot starts a round that installs nothing, and does not wait for it. Patch can cancel it. Since node version 7.
+	Reboot(ctx context.Context, in *RebootRequest, opts ...grpc.CallOption) (*RebootResponse, error)
 	// Report records the facts of the caller's own machine.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
 	// Watch tells a machine service what the cluster wants of the caller's own machine.
@@ -193,6 +196,16 @@ func (c *machineServiceClient) Patch(ctx context.Context, in *PatchRequest, opts
 	return out, nil
 }
 
+func (c *machineServiceClient) Reboot(ctx context.Context, in *RebootRequest, opts ...grpc.CallOption) (*RebootResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RebootResponse)
+	err := c.cc.Invoke(ctx, MachineService_Reboot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *machineServiceClient) Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportResponse)
@@ -246,6 +259,8 @@ type MachineServiceServer interface {
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
 	// Patch starts or cancels a round of patching, and does not wait for it. List shows its progress.
 	Patch(context.Context, *PatchRequest) (*PatchResponse, error)
+	// Reboot starts a round that installs nothing, and does not wait for it. Patch can cancel it. Since node version 7.
+	Reboot(context.Context, *RebootRequest) (*RebootResponse, error)
 	// Report records the facts of the caller's own machine.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
 	// Watch tells a machine service what the cluster wants of the caller's own machine.
@@ -292,6 +307,9 @@ func (UnimplementedMachineServiceServer) Resume(context.Context, *ResumeRequest)
 }
 func (UnimplementedMachineServiceServer) Patch(context.Context, *PatchRequest) (*PatchResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Patch not implemented")
+}
+func (UnimplementedMachineServiceServer) Reboot(context.Context, *RebootRequest) (*RebootResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Reboot not implemented")
 }
 func (UnimplementedMachineServiceServer) Report(context.Context, *ReportRequest) (*ReportResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Report not implemented")
@@ -511,6 +529,24 @@ func _MachineService_Patch_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MachineService_Reboot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebootRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Reboot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Reboot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Reboot(ctx, req.(*RebootRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MachineService_Report_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportRequest)
 	if err := dec(in); err != nil {
@@ -586,6 +622,10 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Patch",
 			Handler:    _MachineService_Patch_Handler,
+		},
+		{
+			MethodName: "Reboot",
+			Handler:    _MachineService_Reboot_Handler,
 		},
 		{
 			MethodName: "Report",

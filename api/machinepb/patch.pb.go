@@ -13,6 +13,7 @@ import (
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+	apppb "waypoint/api/apppb"
 	_ "waypoint/api/policypb"
 )
 
@@ -34,19 +35,21 @@ const (
 	PatchRound_STAGE_TRIAL       PatchRound_Stage = 5
 	PatchRound_STAGE_SPREADING   PatchRound_Stage = 6 // The writers of volumes are spread over the machines again.
 	PatchRound_STAGE_ENDED       PatchRound_Stage = 7
+	PatchRound_STAGE_MOVING_BACK PatchRound_Stage = 910 // Apps have not started elsewhere, and return to the machine. Since node version 7.
 )
 
 // Enum value maps for PatchRound_Stage.
 var (
 	PatchRound_Stage_name = map[int32]string{
-		0: "STAGE_UNSPECIFIED",
-		1: "STAGE_WAITING",
-		2: "STAGE_DRAINING",
-		3: "STAGE_INSTALLING",
-		4: "STAGE_REBOOTING",
-		5: "STAGE_TRIAL",
-		6: "STAGE_SPREADING",
-		7: "STAGE_ENDED",
+		0:   "STAGE_UNSPECIFIED",
+		1:   "STAGE_WAITING",
+		2:   "STAGE_DRAINING",
+		3:   "STAGE_INSTALLING",
+		4:   "STAGE_REBOOTING",
+		5:   "STAGE_TRIAL",
+		6:   "STAGE_SPREADING",
+		7:   "STAGE_ENDED",
+		910: "STAGE_MOVING_BACK",
 	}
 	PatchRound_Stage_value = map[string]int32{
 		"STAGE_UNSPECIFIED": 0,
@@ -57,6 +60,7 @@ var (
 		"STAGE_TRIAL":       5,
 		"STAGE_SPREADING":   6,
 		"STAGE_ENDED":       7,
+		"STAGE_MOVING_BACK": 910,
 	}
 )
 
@@ -194,7 +198,7 @@ func (x *Packages) GetInstallError() string {
 	return ""
 }
 
-// PatchRound is the patching of some machines, one after the other. The state has only the newest round.
+// PatchRound is the patching or the reboot of some machines, one after the other. The state has only the newest round.
 type PatchRound struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -219,7 +223,17 @@ type PatchRound struct {
 	// error says why the round has ended early.
 	Error string `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`
 	// failure passes from round to round, until its machine is patched or an admin cancels it.
-	Failure       *PatchFailure `protobuf:"bytes,16,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure *PatchFailure `protobuf:"bytes,16,opt,name=failure,proto3" json:"failure,omitempty"`
+	// reboot_only is true if the round installs nothing. Then patched has the machines that have rebooted.
+	RebootOnly bool `protobuf:"varint,910,opt,name=reboot_only,json=rebootOnly,proto3" json:"reboot_only,omitempty"`
+	// boot_id is the boot in which the machine has begun, and had_problems says whether it had any problems then.
+	BootId      string `protobuf:"bytes,911,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	HadProblems bool   `protobuf:"varint,912,opt,name=had_problems,json=hadProblems,proto3" json:"had_problems,omitempty"`
+	// apps were ready on the machine apps_from before the round has moved them. The round waits until they are ready.
+	Apps     []*apppb.Ref `protobuf:"bytes,913,rep,name=apps,proto3" json:"apps,omitempty"`
+	AppsFrom string       `protobuf:"bytes,914,opt,name=apps_from,json=appsFrom,proto3" json:"apps_from,omitempty"`
+	// unready_since is set while one of these apps is not ready.
+	UnreadySince  *timestamppb.Timestamp `protobuf:"bytes,915,opt,name=unready_since,json=unreadySince,proto3" json:"unready_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +376,48 @@ func (x *PatchRound) GetError() string {
 func (x *PatchRound) GetFailure() *PatchFailure {
 	if x != nil {
 		return x.Failure
+	}
+	return nil
+}
+
+func (x *PatchRound) GetRebootOnly() bool {
+	if x != nil {
+		return x.RebootOnly
+	}
+	return false
+}
+
+func (x *PatchRound) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+func (x *PatchRound) GetHadProblems() bool {
+	if x != nil {
+		return x.HadProblems
+	}
+	return false
+}
+
+func (x *PatchRound) GetApps() []*apppb.Ref {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *PatchRound) GetAppsFrom() string {
+	if x != nil {
+		return x.AppsFrom
+	}
+	return ""
+}
+
+func (x *PatchRound) GetUnreadySince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UnreadySince
 	}
 	return nil
 }
@@ -525,11 +581,108 @@ func (x *PatchResponse) GetRound() *PatchRound {
 	return nil
 }
 
+type RebootRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// force is as in PatchRequest.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebootRequest) Reset() {
+	*x = RebootRequest{}
+	mi := &file_api_machinepb_patch_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebootRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebootRequest) ProtoMessage() {}
+
+func (x *RebootRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_patch_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebootRequest.ProtoReflect.Descriptor instead.
+func (*RebootRequest) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_patch_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RebootRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *RebootRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+type RebootResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Round         *PatchRound            `protobuf:"bytes,1,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebootResponse) Reset() {
+	*x = RebootResponse{}
+	mi := &file_api_machinepb_patch_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebootResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebootResponse) ProtoMessage() {}
+
+func (x *RebootResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_patch_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebootResponse.ProtoReflect.Descriptor instead.
+func (*RebootResponse) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_patch_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RebootResponse) GetRound() *PatchRound {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
 var File_api_machinepb_patch_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_patch_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/machinepb/patch.proto\x12\x10waypoint.machine\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x02\n" +
+	"\x19api/machinepb/patch.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x02\n" +
 	"\bPackages\x129\n" +
 	"\n" +
 	"checked_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x12\x18\n" +
@@ -540,7 +693,7 @@ const file_api_machinepb_patch_proto_rawDesc = "" +
 	"checkError\x12\x19\n" +
 	"\bround_id\x18\x06 \x01(\tR\aroundId\x12\x19\n" +
 	"\bdrain_id\x18\a \x01(\tR\adrainId\x12*\n" +
-	"\rinstall_error\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\x10R\finstallError\"\xec\x05\n" +
+	"\rinstall_error\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\x10R\finstallError\"\xec\a\n" +
 	"\n" +
 	"PatchRound\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -562,7 +715,14 @@ const file_api_machinepb_patch_proto_rawDesc = "" +
 	"\awaiting\x18\r \x01(\tR\awaiting\x12\x1a\n" +
 	"\bcanceled\x18\x0e \x01(\bR\bcanceled\x12\x14\n" +
 	"\x05error\x18\x0f \x01(\tR\x05error\x128\n" +
-	"\afailure\x18\x10 \x01(\v2\x1e.waypoint.machine.PatchFailureR\afailure\"\xa7\x01\n" +
+	"\afailure\x18\x10 \x01(\v2\x1e.waypoint.machine.PatchFailureR\afailure\x12 \n" +
+	"\vreboot_only\x18\x8e\a \x01(\bR\n" +
+	"rebootOnly\x12\x18\n" +
+	"\aboot_id\x18\x8f\a \x01(\tR\x06bootId\x12\"\n" +
+	"\fhad_problems\x18\x90\a \x01(\bR\vhadProblems\x12&\n" +
+	"\x04apps\x18\x91\a \x03(\v2\x11.waypoint.app.RefR\x04apps\x12\x1c\n" +
+	"\tapps_from\x18\x92\a \x01(\tR\bappsFrom\x12@\n" +
+	"\runready_since\x18\x93\a \x01(\v2\x1a.google.protobuf.TimestampR\funreadySince\"\xbf\x01\n" +
 	"\x05Stage\x12\x15\n" +
 	"\x11STAGE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTAGE_WAITING\x10\x01\x12\x12\n" +
@@ -571,7 +731,8 @@ const file_api_machinepb_patch_proto_rawDesc = "" +
 	"\x0fSTAGE_REBOOTING\x10\x04\x12\x0f\n" +
 	"\vSTAGE_TRIAL\x10\x05\x12\x13\n" +
 	"\x0fSTAGE_SPREADING\x10\x06\x12\x0f\n" +
-	"\vSTAGE_ENDED\x10\a\"@\n" +
+	"\vSTAGE_ENDED\x10\a\x12\x16\n" +
+	"\x11STAGE_MOVING_BACK\x10\x8e\a\"@\n" +
 	"\fPatchFailure\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"X\n" +
@@ -580,6 +741,11 @@ const file_api_machinepb_patch_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x16\n" +
 	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"C\n" +
 	"\rPatchResponse\x122\n" +
+	"\x05round\x18\x01 \x01(\v2\x1c.waypoint.machine.PatchRoundR\x05round\"A\n" +
+	"\rRebootRequest\x12\x1a\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\x80\xe1\x18dR\x05names\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"D\n" +
+	"\x0eRebootResponse\x122\n" +
 	"\x05round\x18\x01 \x01(\v2\x1c.waypoint.machine.PatchRoundR\x05roundB\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/machinepbb\x06proto3"
 
 var (
@@ -595,7 +761,7 @@ func file_api_machinepb_patch_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_patch_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_machinepb_patch_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_machinepb_patch_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_machinepb_patch_proto_goTypes = []any{
 	(PatchRound_Stage)(0),         // 0: waypoint.machine.PatchRound.Stage
 	(*Packages)(nil),              // 1: waypoint.machine.Packages
@@ -603,21 +769,27 @@ var file_api_machinepb_patch_proto_goTypes = []any{
 	(*PatchFailure)(nil),          // 3: waypoint.machine.PatchFailure
 	(*PatchRequest)(nil),          // 4: waypoint.machine.PatchRequest
 	(*PatchResponse)(nil),         // 5: waypoint.machine.PatchResponse
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*RebootRequest)(nil),         // 6: waypoint.machine.RebootRequest
+	(*RebootResponse)(nil),        // 7: waypoint.machine.RebootResponse
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(*apppb.Ref)(nil),             // 9: waypoint.app.Ref
 }
 var file_api_machinepb_patch_proto_depIdxs = []int32{
-	6, // 0: waypoint.machine.Packages.checked_at:type_name -> google.protobuf.Timestamp
-	6, // 1: waypoint.machine.PatchRound.started_at:type_name -> google.protobuf.Timestamp
-	6, // 2: waypoint.machine.PatchRound.window_end:type_name -> google.protobuf.Timestamp
-	0, // 3: waypoint.machine.PatchRound.stage:type_name -> waypoint.machine.PatchRound.Stage
-	6, // 4: waypoint.machine.PatchRound.stage_at:type_name -> google.protobuf.Timestamp
-	3, // 5: waypoint.machine.PatchRound.failure:type_name -> waypoint.machine.PatchFailure
-	2, // 6: waypoint.machine.PatchResponse.round:type_name -> waypoint.machine.PatchRound
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	8,  // 0: waypoint.machine.Packages.checked_at:type_name -> google.protobuf.Timestamp
+	8,  // 1: waypoint.machine.PatchRound.started_at:type_name -> google.protobuf.Timestamp
+	8,  // 2: waypoint.machine.PatchRound.window_end:type_name -> google.protobuf.Timestamp
+	0,  // 3: waypoint.machine.PatchRound.stage:type_name -> waypoint.machine.PatchRound.Stage
+	8,  // 4: waypoint.machine.PatchRound.stage_at:type_name -> google.protobuf.Timestamp
+	3,  // 5: waypoint.machine.PatchRound.failure:type_name -> waypoint.machine.PatchFailure
+	9,  // 6: waypoint.machine.PatchRound.apps:type_name -> waypoint.app.Ref
+	8,  // 7: waypoint.machine.PatchRound.unready_since:type_name -> google.protobuf.Timestamp
+	2,  // 8: waypoint.machine.PatchResponse.round:type_name -> waypoint.machine.PatchRound
+	2,  // 9: waypoint.machine.RebootResponse.round:type_name -> waypoint.machine.PatchRound
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_patch_proto_init() }
@@ -631,7 +803,7 @@ func file_api_machinepb_patch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_patch_proto_rawDesc), len(file_api_machinepb_patch_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

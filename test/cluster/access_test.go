@@ -197,6 +197,7 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Drain":       "user machine",
 	"waypoint.machine.MachineService/Trial":       "user",
 	"waypoint.machine.MachineService/Patch":       "user",
+	"waypoint.machine.MachineService/Reboot":      "user",
 	"waypoint.machine.MachineService/Resume":      "user",
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
