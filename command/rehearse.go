@@ -14,6 +14,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/command/rehearsal"
 	"waypoint/errs"
+	"waypoint/runner/probe"
 )
 
 // withRehearseFlag adds -rehearse, for commands that deploy new versions. It returns its receiver.
@@ -69,14 +70,14 @@ type rehearser struct {
 // run makes the fork, and runs the job between two rounds of requests. Jobs handle signals themselves, so only the
 // other steps get the context that ends with a signal.
 func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *jobpb.Spec) (*rehearsal.Report, error) {
-	paths, err := rehearsal.FindPaths(interruptible, r.cc, &apppb.Ref{Project: r.fork.Project, Workspace: from})
+	paths, err := probe.FindPaths(interruptible, r.cc, &apppb.Ref{Project: r.fork.Project, Workspace: from})
 	if err != nil {
 		return nil, err
 	}
 	if err := r.makeFork(ctx, from); err != nil {
 		return nil, fmt.Errorf("start the serving versions in a fork: %w", err)
 	}
-	before, err := rehearsal.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
+	before, err := probe.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *j
 	if err := r.deploying.submit(ctx, r.env, r.cc, &r.fork, spec); err != nil {
 		return nil, err
 	}
-	after, err := rehearsal.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
+	after, err := probe.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
 	if err != nil {
 		return nil, err
 	}

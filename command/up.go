@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/posener/complete"
@@ -35,6 +36,7 @@ func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	switchDatabaseFlag(f, &switchDatabase)
 	var allowMajor []string
 	allowMajorFlag(f, &allowMajor)
+	checks := checkFlags(f)
 	removeOrphans := removeOrphansFlag(f)
 	return func(spec *jobpb.Spec) error {
 		spec.KeepFailed = keepFailed
@@ -43,7 +45,7 @@ func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 		spec.AllowMajor = allowMajor
 		spec.SkipStoreCheck = skipStoreCheck
 		spec.SwitchDatabase = switchDatabase
-		return removeOrphans(spec)
+		return cmp.Or(checks(spec), removeOrphans(spec))
 	}
 }
 

@@ -3,8 +3,10 @@ package command
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/jobpb"
 	"waypoint/command/cli"
@@ -12,6 +14,27 @@ import (
 
 const imagesHelp = `If the tag of an image has moved to another build, the command says so. On a terminal it
 asks first, unless the app has a pull_policy. It refuses another major version of a known database on existing files.`
+
+// checkFlags adds the flags about the checks of a new version. It returns a function that adds their values to a job.
+func checkFlags(f *cli.Flags) func(*jobpb.Spec) error {
+	var maxStart time.Duration
+	var skipChecks bool
+	f.Duration(&maxStart, "max-start", 0,
+		"wait at most this `duration` for a new version that starts or migrates, instead of the app's max_start or 6h")
+	f.Bool(&skipChecks, "skip-checks",
+		"accept a new version although its image has moved a VOLUME, fails its HEALTHCHECK, or answers paths worse")
+	return func(spec *jobpb.Spec) error {
+		spec.SkipChecks = skipChecks
+		if !f.IsSet("max-start") {
+			return nil
+		}
+		if maxStart < time.Second {
+			return cli.Usagef("-max-start must be at least 1s")
+		}
+		spec.MaxStart = durationpb.New(maxStart)
+		return nil
+	}
+}
 
 func allowMajorFlag(f *cli.Flags, p *[]string) {
 	f.List(p, "allow-major", complete.PredictAnything,

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,13 +32,15 @@ func updateCommand() *cli.Command {
 		"update nothing now, but every week at this `time`, such as \"sun 03:00 Europe/Berlin\"; \"off\" ends that")
 	f.Duration(&minAge, "min-age", defaultMinAge, "with -weekly: take only builds that have been known for this `duration`")
 	allowMajorFlag(f, &allowMajor)
+	checks := checkFlags(f)
 	retainFlag(f, &retain)
 	opts := newDatabaseJobFlags(f).withRehearseFlag(f)
 	return &cli.Command{
 		Synopsis: "Deploy the newest builds of the images' tags",
 		Help: `It deploys the apps whose tags have moved, with the settings that they have now, and runs their migrations.
 It needs no project file, and edits none. The update is atomic: visitors wait meanwhile, and after a failure all versions
-and data are as before. If no tag has moved, nothing stops.
+and data are as before. If no tag has moved, nothing stops. An update also fails if an image's HEALTHCHECK no longer
+passes, if recently visited paths get a worse status, or if a VOLUME has moved away from the data.
 
 Afterward the members of database blocks whose tags have moved restart one at a time. That is not reverted.
 
@@ -73,6 +76,9 @@ A weekly update skips those blocks, and builds that have failed or were rolled b
 				if err != nil {
 					return err
 				}
+				if err := checks(spec); err != nil {
+					return err
+				}
 				spec.AllowMajor = allowMajor
 				spec.PruneRetain = uint32(retain)
 				if bound.rehearses {
@@ -91,8 +97,9 @@ func parseWindow(f *cli.Flags, weekly string, minAge time.Duration) (*outdatedpb
 		return nil, cli.Usagef("-min-age needs -weekly")
 	case !f.IsSet("weekly"):
 		return nil, nil
-	case f.IsSet("rehearse") || f.IsSet("allow-major") || f.IsSet("prune-retain"):
-		return nil, cli.Usagef("-rehearse, -allow-major and -prune-retain are for one update, and not for -weekly")
+	case slices.ContainsFunc([]string{"rehearse", "allow-major", "max-start", "skip-checks", "prune-retain"}, f.IsSet):
+		return nil, cli.Usagef("-rehearse, -allow-major, -max-start, -skip-checks and -prune-retain are for one update, " +
+			"and not for -weekly")
 	case weekly == "off":
 		return &outdatedpb.Window{}, nil
 	}

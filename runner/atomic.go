@@ -20,6 +20,7 @@ type atomicUpdate struct {
 	id         string                   // of the job that has begun the update
 	checkpoint *checkpointpb.Checkpoint // nil until it is taken
 	wasUnready map[string]bool          // the IDs of the deployments that were not ready before the update
+	before     baseline                 // what has worked before the update
 	started    sync.Map                 // has the IDs of the deployments that run again
 	retired    sync.Map                 // has the IDs of the deployments that must stay stopped although they serve
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
@@ -44,6 +45,10 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 			return err
 		}
 	}
+	before, err := takeBaseline(ctx, o)
+	if err != nil {
+		return err
+	}
 	// Visitors should not have to wait for a copy that is far behind.
 	if err := tolerateUnsaved(ctx, o, data.Copies(o.Job, o.AppRef("")).Flush(ctx)); err != nil {
 		return err
@@ -54,7 +59,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	}
 	changeCtx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, interrupt: interrupt}
+	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, before: before, interrupt: interrupt}
 	u.isForced = o.Spec.GetCheckpoint().GetRestore().GetForce()
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
@@ -107,6 +112,9 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 		return err
 	}
 	err = resumeApps(ctx, o)
+	if err == nil {
+		err = o.attempt.update.before.compare(ctx, o)
+	}
 	if err == nil && o.attempt.update.unwell == nil {
 		err = o.Stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
 	}

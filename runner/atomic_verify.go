@@ -149,7 +149,14 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 
 // rehearseApps deploys apps in the fork of a rehearsal, and verifies them as an atomic update would.
 func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
+	before, err := takeBaseline(ctx, p.operation)
+	if err != nil {
+		return err
+	}
 	if err := p.startApps(ctx, apps); err != nil {
+		return err
+	}
+	if err := before.compare(ctx, p.operation); err != nil {
 		return err
 	}
 	return p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) })

@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"fmt"
+	"io"
+	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
@@ -51,4 +53,23 @@ func (d deployment) runCommand(ctx context.Context, argv []string) error {
 		return errs.New(errs.Conflict, "%q exited with code %d", argv, code)
 	}
 	return nil
+}
+
+// runCheck is runCommand without output, and with a time limit. If instanceID is empty, the cluster chooses an instance.
+func runCheck(ctx context.Context, d deployment, instanceID string, argv []string, limit time.Duration) error {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	open := &execpb.Open{InstanceId: instanceID, Argv: argv, JobId: d.Fence.GetJobId(), JobAttempt: d.Fence.GetAttempt()}
+	if instanceID == "" {
+		open.App = d.row.GetApp()
+		open.DeploymentId = d.row.GetId()
+	}
+	code, err := exec.Run(limited, execpb.NewExecClient(d.Conn), exec.Config{Open: open, Stdout: io.Discard, Stderr: io.Discard})
+	switch {
+	case err != nil && limited.Err() != nil:
+		return errs.New(errs.Deadline, "no result within %s", limit)
+	case err == nil && code != 0:
+		return errs.New(errs.Conflict, "exit code %d", code)
+	}
+	return err
 }

@@ -156,6 +156,9 @@ func (s *deployStage) plan(
 	for _, file := range s.app.Files {
 		req.Entrypoint.Files = append(req.Entrypoint.Files, file.Path)
 	}
+	if err := checkVolumesStay(ctx, s, req); err != nil {
+		return nil, nil, nil, err
+	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
 		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), checkPublishes(req, plan),

@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 )
 
 // These are the defaults of a HEALTHCHECK in Docker.
@@ -42,6 +43,25 @@ func adoptImageHealth(ctx context.Context, p appPipeline, artifact *plugin.Artif
 	}
 	setImageHealth(p.app.Service, image.Config.Healthcheck, image.Config.Shell)
 	return nil
+}
+
+// imageCheckOf returns the HEALTHCHECK of a deployment's image, and the time that it allows for a start. Without such a
+// check, it returns nil and 0.
+func imageCheckOf(ctx context.Context, d deployment) (*deploymentpb.HealthCheck, time.Duration) {
+	if _, isDocker := d.suspender().(docker.Platform); !isDocker || !d.isHere() {
+		return nil, 0
+	}
+	declared, err := docker.ReadDeclared(ctx, d.describe())
+	if err != nil {
+		d.Printf("Warning: the HEALTHCHECK of %s does not count: %v\n", d.row.GetApp().GetApp(), err)
+		return nil, 0
+	}
+	service := &deploymentpb.Service{StartTimeout: durationpb.New(time.Second)}
+	setImageHealth(service, declared.Healthcheck, declared.Shell)
+	if service.GetHealth() == nil {
+		return nil, 0
+	}
+	return service.GetHealth(), service.StartLimit()
 }
 
 // setImageHealth sets the health check of a service from the HEALTHCHECK and the SHELL of an image. Both may be nil.

@@ -20,6 +20,7 @@ type instance struct {
 	output  string // the instance's last lines, if only the platform has them
 	exits   int    // how often the instance has exited
 	isFinal bool   // the instance has failed, and is not started again
+	isLate  bool   // the only failure of the instance is that its time to start is over
 }
 
 // fromRows converts the cluster's rows of instances. It notes in wasReady which instances have been ready, because such
@@ -54,6 +55,7 @@ func fromRows(rows []*deploymentpb.Instance, wasReady map[string]bool) []instanc
 			wasReady[i.id] = wasReady[i.id] || i.ready
 			if row.GetPhase() == deploymentpb.Phase_PHASE_UNREADY && !wasReady[i.id] {
 				i.failure = "is not ready: " + row.GetPhaseReason()
+				i.isLate = true
 			}
 			// The entrypoint restarts the app itself. Each start has ended, unless the app runs now.
 			exits = int(row.GetChildStarts()) - int(row.GetSleeps())
@@ -66,6 +68,7 @@ func fromRows(rows []*deploymentpb.Instance, wasReady map[string]bool) []instanc
 		i.exits = exits
 		if exits >= maxExits {
 			i.failure = fmt.Sprintf("ended %d times, the last time with exit code %d", exits, lastExitCode(row))
+			i.isLate = false
 		}
 		list = append(list, i)
 	}

@@ -211,7 +211,12 @@ func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 			return err
 		}
 		p.built[app.Name] = artifact
-		if _, err := prepareApps(ctx, p, []*projectfile.App{app}); err != nil {
+		_, err = prepareApps(ctx, p, []*projectfile.App{app})
+		if errors.Is(err, errMovedVolume) { // This build must not keep back the other apps every week.
+			isOther := func(move *outdatedpb.Finding) bool { return move.GetName() != app.Name }
+			return errors.Join(err, u.noteTried(ctx, slices.DeleteFunc(slices.Clone(u.moves), isOther)...))
+		}
+		if err != nil {
 			return err
 		}
 		maps.Copy(prepared, p.prepared)

@@ -35,6 +35,8 @@ type readiness struct {
 	printf   func(format string, args ...any)
 	limit    time.Duration
 	patience patience
+	// slow gives more time to instances that start slowly. It may be nil.
+	slow *slowStart
 	// beforeShow is called before changes of the instances are printed. It may be nil.
 	beforeShow func()
 
@@ -54,6 +56,10 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 		shown:      map[string]string{},
 		wasReady:   map[string]bool{},
 		ignored:    map[string]bool{},
+	}
+	if !d.row.IsTask() {
+		r.slow = newSlowStart(d)
+		r.limit = min(r.limit, r.slow.limit)
 	}
 	interval := readyPoll
 	if d.row.GetEntrypoint() {
@@ -86,6 +92,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		if lookErr != nil {
 			return false // The next look may succeed. It comes at the latest with a heartbeat of the watch.
 		}
+		r.slow.excuse(ctx, instances)
 		r.show(instances)
 		failed = slices.DeleteFunc(slices.Clone(instances), func(i instance) bool { return i.failure == "" })
 		allAreReady := countReady(instances) >= int(r.deployment.GetInstances())
@@ -102,7 +109,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	}
 	decided := job.WaitUntil(ctx, r.limit, isDecided, r.watchers...)
 	for !decided && ctx.Err() == nil {
-		more := r.moreTime()
+		more := r.moreTime(ctx, instances)
 		if more == 0 {
 			break
 		}
@@ -110,7 +117,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	}
 	switch {
 	case len(failed) > 0 && (decided || ctx.Err() == nil):
-		return failed, errs.New(errs.Conflict, "%s", failureText(failed))
+		return failed, errs.New(errs.Conflict, "%s%s", failureText(failed), r.slow.explain())
 	case decided:
 		r.patience.member.noteReady()
 		return nil, nil
@@ -124,9 +131,13 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 
 // moreTime returns how much longer the instances get when their time is over, or 0. A task has no time limit while its
 // instances are connected.
-func (r *readiness) moreTime() time.Duration {
+func (r *readiness) moreTime(ctx context.Context, instances []instance) time.Duration {
 	if left := time.Until(r.lastAttached.Add(r.limit)); left > 0 {
 		return left
+	}
+	isRunning := func(i instance) bool { return !i.ready && (i.id != "" || !r.deployment.GetEntrypoint()) }
+	if r.slow != nil && slices.ContainsFunc(instances, isRunning) && r.slow.mayGoOn(ctx) {
+		return failurePoll
 	}
 	return r.patience.moreTime(r.limit)
 }
@@ -217,8 +228,8 @@ func (r *readiness) explainTimeout(ctx context.Context, instances []instance) ([
 			len(instances), wanted, r.limit, r.obstacle(ctx))
 	}
 	waiting := slices.DeleteFunc(instances, func(i instance) bool { return i.ready })
-	return waiting, errs.New(errs.Deadline, "%d of %d instances are ready after %s; %s: %s",
-		wanted-len(waiting), wanted, r.limit, waiting[0].name, waiting[0].state)
+	return waiting, errs.New(errs.Deadline, "%d of %d instances are ready after %s; %s: %s%s",
+		wanted-len(waiting), wanted, r.limit, waiting[0].name, waiting[0].state, r.slow.explain())
 }
 
 // obstacle says why instances have not connected, as far as their platform knows.

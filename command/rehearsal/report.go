@@ -1,33 +1,33 @@
+// Package rehearsal reports the result of a rehearsal. It must not know the jobs that make the fork.
 package rehearsal
 
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"waypoint/api/jobpb"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/probe"
 )
 
 // Report is the result of a rehearsal whose deployment has succeeded.
 type Report struct {
 	// Seconds is how long the apps took to be deployed and released, with migrations and without builds.
-	Seconds float64 `json:"seconds"`
-	Paths   []Path  `json:"paths"`
+	Seconds float64      `json:"seconds"`
+	Paths   []probe.Path `json:"paths"`
 }
 
-// NewReport compares the results of Request before and after a job.
-func NewReport(job *jobpb.Job, paths []Path, before, after []int) *Report {
+// NewReport compares the results of probe.Request before and after a job.
+func NewReport(job *jobpb.Job, paths []probe.Path, before, after []int) *Report {
 	r := &Report{Seconds: deployTime(job).Seconds(), Paths: slices.Clone(paths)}
 	for i := range r.Paths {
 		r.Paths[i].Before = before[i]
 		r.Paths[i].After = after[i]
-		r.Paths[i].Worse = class(after[i]) > class(before[i])
+		r.Paths[i].Worse = probe.IsWorse(after[i], before[i])
 	}
 	return r
 }
@@ -46,27 +46,10 @@ func deployTime(job *jobpb.Job) (total time.Duration) {
 	return total
 }
 
-// class orders statuses from good to bad. A new redirect is bad, because apps that miss their data redirect to their
-// installers.
-func class(status int) int {
-	switch status {
-	case 0:
-		return 5
-	case http.StatusNotModified:
-		return 2
-	}
-	return status / 100
-}
-
-func describe(status int) string {
-	if status == 0 {
-		return "nothing"
-	}
-	return strconv.Itoa(status)
-}
-
 // provesNothing reports whether the serving version has already done worse in the fork than in production.
-func (p Path) provesNothing() bool { return class(p.Before) > min(class(p.Production), 4) }
+func provesNothing(p probe.Path) bool {
+	return probe.HasFailed(p.Before) || probe.IsWorse(p.Before, p.Production)
+}
 
 // Write prints the report for people.
 func (r *Report) Write(w io.Writer) error {
@@ -75,28 +58,30 @@ func (r *Report) Write(w io.Writer) error {
 	for _, p := range r.Paths {
 		switch {
 		case p.Before != p.After:
-			fmt.Fprintf(w, "%s now answers %s instead of %s.\n", p.URL, describe(p.After), describe(p.Before))
-		case p.provesNothing():
+			fmt.Fprintf(w, "%s now answers %s instead of %s.\n", p.URL, probe.Describe(p.After), probe.Describe(p.Before))
+		case provesNothing(p):
 			fmt.Fprintf(w, "%s answers %s in the fork with both versions: it may need an outside service.\n",
-				p.URL, describe(p.Before))
+				p.URL, probe.Describe(p.Before))
 		default:
 			same++
 		}
 	}
 	took := amount.Took(time.Duration(r.Seconds * float64(time.Second)))
-	_, err := fmt.Fprintf(w, "Deploying takes %s, with migrations. Answering as before: %d of %s.\n",
+	fmt.Fprintf(w, "Deploying takes %s, with migrations. Answering as before: %d of %s.\n",
 		took, same, amount.Count(len(r.Paths), "path"))
+	_, err := fmt.Fprintln(w, "Only statuses were compared, and they do not show deleted rows or files. "+
+		`To look at the data, deploy in a copy from "waypoint workspace fork".`)
 	return err
 }
 
 // Err returns an error of kind Conflict if a status has become worse, or if no path has worked with either version.
 func (r *Report) Err() error {
-	hasWorked := func(p Path) bool { return !p.provesNothing() || class(p.After) < class(p.Before) }
-	worse := slices.IndexFunc(r.Paths, func(p Path) bool { return p.Worse })
+	hasWorked := func(p probe.Path) bool { return !provesNothing(p) || probe.IsWorse(p.Before, p.After) }
+	worse := slices.IndexFunc(r.Paths, func(p probe.Path) bool { return p.Worse })
 	switch {
 	case worse >= 0:
 		p := r.Paths[worse]
-		return errs.New(errs.Conflict, "the rehearsal has failed: %s now answers %s", p.URL, describe(p.After))
+		return errs.New(errs.Conflict, "the rehearsal has failed: %s now answers %s", p.URL, probe.Describe(p.After))
 	case len(r.Paths) > 0 && !slices.ContainsFunc(r.Paths, hasWorked):
 		return errs.New(errs.Conflict, "the rehearsal proves nothing, because no path works in the offline fork: "+
 			`for a copy that is online, use "waypoint workspace fork"`)

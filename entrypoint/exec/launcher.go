@@ -10,7 +10,8 @@ import (
 
 // withLauncher returns a command that runs argv with the variables that buildpacks have given the app, such as the
 // PATH of its interpreter. Only the launcher of buildpacks sets those variables. In other images, and for the
-// launcher itself and its process types, withLauncher returns argv. root is "/" except in tests.
+// launcher itself, its process types and the entrypoint's own program, withLauncher returns argv.
+// root is "/" except in tests.
 func withLauncher(root string, env, argv []string) []string {
 	exists := func(path string) bool {
 		_, err := os.Stat(filepath.Join(root, path))
@@ -23,7 +24,7 @@ func withLauncher(root string, env, argv []string) []string {
 	name := argv[0]
 	isLauncher := name == "launcher" || strings.HasPrefix(name, "/cnb/")
 	isProcessType := filepath.Base(name) == name && exists("/cnb/process/"+name)
-	if isLauncher || isProcessType {
+	if isLauncher || isProcessType || name == "/proc/self/exe" {
 		return argv
 	}
 	if !exists("/bin/bash") {

@@ -89,6 +89,10 @@ type healthBlock struct {
 	// Timeout is the duration after which one check has failed. The default is `"2s"`.
 	Timeout      string    `hcl:"timeout,optional"`
 	TimeoutRange hcl.Range `hcl:"timeout,attr_value_range"`
+	// MaxStart is the longest duration for which a new instance that [makes progress](../guides/updates.md#slow-migrations)
+	// is waited for. The default is `"6h"`.
+	MaxStart      string    `hcl:"max_start,optional"`
+	MaxStartRange hcl.Range `hcl:"max_start,attr_value_range"`
 	// Start is the duration that a new instance may take to become ready. The default is `"60s"`.
 	Start      string    `hcl:"start,optional"`
 	StartRange hcl.Range `hcl:"start,attr_value_range"`
@@ -137,6 +141,8 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		}
 		service.MaxEarlyFailures = health.MaxEarlyFailures
 		service.StartTimeout = start
+		service.MaxStart, d = duration("max_start", health.MaxStart, health.MaxStartRange)
+		diags = append(diags, d...)
 	}
 	checksPort := service.Health.GetHttp() != "" || service.Health.GetTcp()
 	if !at.Empty() && service.Worker && checksPort {

@@ -88,6 +88,8 @@ type instances interface {
 	allLabels() map[string]string
 	// image returns the name of the service's image, or the ID of the containers' image.
 	image() string
+	// declared returns what that image declares.
+	declared(ctx context.Context) (*Declared, error)
 	status(ctx context.Context) ([]plugin.InstanceStatus, error)
 	// mounts returns the mounts that each instance has.
 	mounts(ctx context.Context) ([]mount.Mount, error)

@@ -57,6 +57,16 @@ networks: { front: , back: }
 secrets: { password: { file: password.txt } }
 `
 
+func TestAServiceSaysHowLongItMayMigrate(t *testing.T) {
+	const text = `services:
+  web: { image: web, ports: ["80:80"], healthcheck: { start_period: 20m }, x-waypoint: { max_start: 12h } }
+`
+	bothWays(t, files{"compose.yaml": text}, nil, func(t *testing.T, p *projectfile.Project) {
+		equal(t, "start", p.App("web").Service.StartLimit(), 20*time.Minute)
+		equal(t, "max_start", p.App("web").Service.GetMaxStart().AsDuration(), 12*time.Hour)
+	})
+}
+
 func TestServicesBecomeApps(t *testing.T) {
 	bothWays(t, files{"compose.yaml": site, "password.txt": "hunter22\n"}, nil, func(t *testing.T, p *projectfile.Project) {
 		equal(t, "project", p.Name, "shop")

@@ -22,6 +22,9 @@ const (
 // minStart is the least time that an app gets to become ready. Many apps install themselves when they first start.
 const minStart = 3 * time.Minute
 
+// maxStartKey is a setting in the extension of a service, and an attribute of the health block.
+const maxStartKey = "max_start"
+
 // maxEarlyFailures is how often a seed or a migration is tried. Docker Compose tries once, but the service may also be a
 // worker that has missed its database.
 const maxEarlyFailures = 3
@@ -62,7 +65,10 @@ func (s *service) write(w *writer) {
 		})
 		s.writePorts(w, port)
 		w.at = s.at("healthcheck")
-		w.block("health", func() { s.writeHealth(w, port != nil) })
+		w.block("health", func() {
+			s.writeHealth(w, port != nil)
+			s.writeMaxStart(w)
+		})
 		w.at = s.at()
 		w.block("config", func() { storage.writeFiles(w) })
 		w.block("build", func() { s.writeBuild(w) })
@@ -77,17 +83,11 @@ func (s *service) writeHealth(w *writer, hasURL bool) {
 	usesImage := s.usesImageHealth()
 	if (!s.hasHealthTest() && !usesImage) || s.isTask() {
 		if hasURL {
-			w.text("start", duration(minStart))
+			w.text("start", duration(max(minStart, durationOr(check.StartPeriod, 0))))
 		} else if s.mayBeOneOff() {
 			w.set("max_early_failures", strconv.Itoa(maxEarlyFailures))
 		}
 		return
-	}
-	durationOr := func(d *types.Duration, fallback time.Duration) time.Duration {
-		if d == nil || *d <= 0 {
-			return fallback
-		}
-		return max(time.Duration(*d), time.Second)
 	}
 	retries := uint64(healthRetries)
 	if check.Retries != nil {
@@ -111,6 +111,22 @@ func (s *service) writeHealth(w *writer, hasURL bool) {
 	// Docker gives up on a container after the start period and then as many failed checks as there are retries.
 	untilUnhealthy := durationOr(check.StartPeriod, 0) + time.Duration(retries)*interval
 	w.text("start", duration(max(minStart, untilUnhealthy)))
+}
+
+func durationOr(d *types.Duration, fallback time.Duration) time.Duration {
+	if d == nil || *d <= 0 {
+		return fallback
+	}
+	return max(time.Duration(*d), time.Second)
+}
+
+// writeMaxStart writes the attribute of that name from the service's extension.
+func (s *service) writeMaxStart(w *writer) {
+	settings, _ := s.config.Extensions[extension].(map[string]any)
+	if value, found := settings[maxStartKey]; found {
+		w.at = s.at(extension, maxStartKey)
+		w.set(maxStartKey, s.scalar(value))
+	}
 }
 
 // duration formats a duration for the project file, such as "3m" instead of "3m0s".

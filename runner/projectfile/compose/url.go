@@ -234,13 +234,13 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		s.mayKeepLoopback = append(s.mayKeepLoopback, s.config.Name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if key == extraPortsKey {
+		if key == extraPortsKey || key == maxStartKey {
 			continue
 		}
 		if !slices.Contains([]string{"loopback", "synchronous_reads", "synchronous_websockets"}, key) {
 			// This is no refusal, because release 0.3 has ignored the extension of a service.
 			s.warn(extension+" has no setting "+key+
-				": use extra_ports, loopback, synchronous_reads or synchronous_websockets", extension, key)
+				": use extra_ports, loopback, max_start, synchronous_reads or synchronous_websockets", extension, key)
 			continue
 		}
 		w.at = s.at(extension, key)

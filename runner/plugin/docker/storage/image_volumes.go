@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
 	"waypoint/runner/engine"
@@ -41,6 +42,43 @@ func (s Spec) unmounted(app plugin.App, declared map[string]struct{}) ([]string,
 	}
 	maps.DeleteFunc(paths, func(dir string, _ bool) bool { return isTemporary(dir) })
 	return slices.Sorted(maps.Keys(paths)), nil
+}
+
+// NewVolumes returns the paths that an image declares as volumes, that the image before it has not declared, and at
+// which the project file mounts nothing. The spec must be that of the project file.
+func (s Spec) NewVolumes(before, declared map[string]struct{}) []string {
+	paths := onlyIn(declared, before)
+	mounted := slices.Clone(s.ScratchPath)
+	for _, text := range slices.Concat(s.Volumes, s.ExternalVolumes, s.Binds) {
+		m, _ := parseMount("volumes", text) // The plan reports an error.
+		mounted = append(mounted, m.Target)
+	}
+	for _, target := range mounted {
+		paths = slices.DeleteFunc(paths, func(dir string) bool { return dir == path.Clean(target) })
+	}
+	return paths
+}
+
+// AbandonedVolumes returns the paths that an image no longer declares as volumes, and at or below which the mounts of
+// the version before it keep data.
+func AbandonedVolumes(before, declared map[string]struct{}, mounts []mount.Mount) []string {
+	return slices.DeleteFunc(onlyIn(before, declared), func(dir string) bool {
+		return !slices.ContainsFunc(mounts, func(m mount.Mount) bool {
+			return !m.ReadOnly && m.Type != mount.TypeTmpfs && isWithin(dir, m.Target)
+		})
+	})
+}
+
+// onlyIn returns the sorted volumes of one image that another one lacks, without directories for temporary files.
+func onlyIn(declared, other map[string]struct{}) []string {
+	paths := map[string]bool{}
+	for dir := range declared {
+		paths[path.Join("/", dir)] = true
+	}
+	for dir := range other {
+		delete(paths, path.Join("/", dir))
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(paths)), isTemporary)
 }
 
 func isTemporary(dir string) bool {

@@ -1,6 +1,6 @@
-// Package rehearsal chooses the paths that a rehearsal requests, requests them from the instances of its fork, and
-// compares the answers. It must not know the jobs that make the fork, and opens no network connection of its own.
-package rehearsal
+// Package probe chooses the paths by which rehearsals and atomic updates compare two versions, requests them from
+// instances, and compares the statuses. It must not know jobs, and opens no network connection of its own.
+package probe
 
 import (
 	"cmp"
@@ -41,7 +41,7 @@ type Path struct {
 	URL string `json:"url"`
 	// Port is the extra port of the app that the URL leads to, or 0.
 	Port uint32 `json:"port,omitempty"`
-	// Production is from the servers' logs. Before and After are from the fork.
+	// Production is from the servers' logs. Before and After are from Request.
 	Production int  `json:"production"`
 	Before     int  `json:"before"`
 	After      int  `json:"after"`

@@ -1,4 +1,4 @@
-package rehearsal
+package probe
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 	"waypoint/internal/task"
 )
 
-// With maxPaths, these limits end a round of requests before the leader takes the fork for abandoned.
+// With maxPaths, these limits end a round of requests before the leader takes a rehearsal's fork for abandoned.
 const (
 	requestTimeout   = 15 * time.Second
 	parallelRequests = 4
 )
 
-// Request requests the paths from the apps of a fork, and returns the status for each, or 0 if there was no answer.
-func Request(ctx context.Context, api execpb.ExecClient, fork *apppb.Ref, paths []Path) ([]int, error) {
+// Request requests the paths from the apps of a workspace, and returns the status for each, or 0 without an answer.
+func Request(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) ([]int, error) {
 	statuses := make([]int, len(paths))
 	slots := make(chan struct{}, parallelRequests)
 	var requests task.WaitGroup
@@ -28,7 +28,7 @@ func Request(ctx context.Context, api execpb.ExecClient, fork *apppb.Ref, paths 
 		slots <- struct{}{}
 		requests.Go(func() {
 			defer func() { <-slots }()
-			app := &apppb.Ref{Project: fork.GetProject(), App: p.App, Workspace: fork.GetWorkspace()}
+			app := &apppb.Ref{Project: workspace.GetProject(), App: p.App, Workspace: workspace.GetWorkspace()}
 			statuses[i] = statusOf(ctx, api, app, p)
 		})
 	}
@@ -40,7 +40,7 @@ func Request(ctx context.Context, api execpb.ExecClient, fork *apppb.Ref, paths 
 }
 
 // statusOf sends an instance the request that a server would send for a URL. The URL's host is only a header, and
-// redirects are not followed, so nothing reaches production.
+// redirects are not followed, so nothing reaches another workspace.
 func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, p Path) int {
 	var forwarding task.WaitGroup
 	defer forwarding.Wait()

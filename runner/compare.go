@@ -1,0 +1,254 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/execpb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/task"
+	"waypoint/runner/probe"
+)
+
+// This file compares the apps after an update with those before it, by the checks of their images and by recent paths.
+
+// settleTime is how long an app may do worse although nothing says that it is still starting.
+const settleTime = 20 * time.Second
+
+// baseline is what has worked before an update, by app. Nothing is compared with a nil baseline.
+type baseline map[string]*appCheck
+
+// appCheck has what one app must do as before.
+type appCheck struct {
+	paths     []probe.Path // those that have not answered as before yet
+	hasPassed bool         // the HEALTHCHECK of the old image has passed
+
+	// The other fields are about the version after the update.
+	deployment deployment
+	image      *deploymentpb.HealthCheck // nil once it has passed
+	clock      *slowStart
+	crashes    map[string]int // as in vitals
+	fault      string         // what the last look has found; empty if all is as before
+	isStarting bool           // the fault is one that apps have while they start
+}
+
+// takeBaseline checks the serving apps, if the job deploys new versions. In a rehearsal, its command requests the paths.
+func takeBaseline(ctx context.Context, o *operation) (baseline, error) {
+	op := o.Spec.GetOperation()
+	if o.Spec.GetSkipChecks() || (op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_UPDATE) {
+		return nil, nil
+	}
+	serving, err := servingDeployments(ctx, o)
+	serving = slices.DeleteFunc(serving, func(d *deploymentpb.Deployment) bool { return !canBeChecked(d) })
+	if err != nil || len(serving) == 0 {
+		return nil, err
+	}
+	b := baseline{}
+	err = o.Stage("check", "", func() (_ string, err error) {
+		var paths []probe.Path
+		if !o.Spec.GetRehearsal() {
+			paths, err = probe.FindPaths(ctx, o.Conn, o.AppRef(""))
+			if err != nil {
+				return "", fmt.Errorf("%w; to go on without comparing the versions, add -skip-checks", err)
+			}
+		}
+		var apps task.WaitGroup
+		for _, d := range serving {
+			c := &appCheck{}
+			b[d.GetApp().GetApp()] = c
+			apps.Go(func() { c.measure(ctx, o.deployment(d), paths) })
+		}
+		apps.Wait()
+		return "working now: " + b.count(), context.Cause(ctx)
+	})
+	return b, err
+}
+
+func canBeChecked(d *deploymentpb.Deployment) bool {
+	return d.GetEntrypoint() && d.GetInstances() > 0 && !d.IsTask() && !d.IsOver()
+}
+
+// measure notes what works in a serving deployment. The paths are those of all apps.
+func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path) {
+	if check, _ := imageCheckOf(ctx, d); check != nil {
+		err := runCheck(ctx, d, "", check.GetCommand(), check.Limit())
+		c.hasPassed = err == nil
+		if err != nil {
+			d.Printf("The HEALTHCHECK of %s does not count, because it fails already: %v\n", d.row.GetApp().GetApp(), err)
+		}
+	}
+	own := slices.DeleteFunc(slices.Clone(paths), func(p probe.Path) bool { return p.App != d.row.GetApp().GetApp() })
+	statuses, _ := probe.Request(ctx, execpb.NewExecClient(d.Conn), d.AppRef(""), own) // It fails only when ctx ends.
+	for i, status := range statuses {
+		own[i].Before = status
+		if !probe.HasFailed(status) {
+			c.paths = append(c.paths, own[i])
+		}
+	}
+}
+
+// count returns a text such as "12 paths and 1 HEALTHCHECK".
+func (b baseline) count() string {
+	paths, checks := 0, 0
+	for _, c := range b {
+		paths += len(c.paths)
+		if c.hasPassed {
+			checks++
+		}
+	}
+	return amount.Count(paths, "path") + " and " + amount.Count(checks, "image check")
+}
+
+// compare waits until the apps do all that they did before, and fails if they do not get there.
+func (b baseline) compare(ctx context.Context, o *operation) error {
+	hasWorked := func(c *appCheck) bool { return c.hasPassed || len(c.paths) > 0 }
+	if !slices.ContainsFunc(slices.Collect(maps.Values(b)), hasWorked) {
+		return nil
+	}
+	return o.Stage("compare", "", func() (string, error) {
+		serving, err := servingDeployments(ctx, o)
+		if err != nil {
+			return "", err
+		}
+		if err := awaitRunning(ctx, o, serving); err != nil {
+			return "", err
+		}
+		compared := baseline{}
+		var checks []*appCheck
+		for _, d := range o.attempt.update.expectedReady(serving) {
+			if c := b[d.GetApp().GetApp()]; c != nil && canBeChecked(d) {
+				c.turnTo(ctx, o.deployment(d))
+				compared[d.GetApp().GetApp()] = c
+				checks = append(checks, c)
+			}
+		}
+		return "as before: " + compared.count(), awaitAsBefore(ctx, checks)
+	})
+}
+
+// turnTo prepares the check of the version after the update. It leaves out what that version no longer has.
+func (c *appCheck) turnTo(ctx context.Context, d deployment) {
+	service := d.row.GetService()
+	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool {
+		return service.GetWorker() || (p.Port != 0 && !slices.Contains(service.GetExtraPorts(), p.Port))
+	})
+	c.deployment = d
+	c.crashes = map[string]int{}
+	c.clock = newSlowStart(d)
+	c.clock.allowed = settleTime
+	if d.row.GetFence().GetJobId() == d.Fence.GetJobId() {
+		c.clock.earlier = time.Since(d.row.GetCreatedAt().AsTime())
+	}
+	if c.hasPassed {
+		c.image, _ = imageCheckOf(ctx, d)
+		c.hasPassed = c.image != nil
+	}
+}
+
+// awaitAsBefore repeats the checks that fail. An app that is starting gets the time of a slow start. The other apps may
+// need it, so their time begins afterward.
+func awaitAsBefore(ctx context.Context, checks []*appCheck) error {
+	began := time.Now()
+	lastStarting := began
+	for isOver := false; ; {
+		var apps task.WaitGroup
+		for _, c := range checks {
+			apps.Go(func() { c.look(ctx) })
+		}
+		apps.Wait()
+		checks = slices.DeleteFunc(checks, func(c *appCheck) bool { return c.fault == "" })
+		if ctx.Err() != nil || len(checks) == 0 {
+			return context.Cause(ctx)
+		}
+		starting := slices.DeleteFunc(slices.Clone(checks), func(c *appCheck) bool { return !c.isStarting })
+		if isOver {
+			return slices.Concat(starting, checks)[0].failure(ctx)
+		}
+		// The checks themselves make apps log and write, so only what happens in the pause counts as progress.
+		quietSince := time.Now().Add(time.Second)
+		if err := task.Sleep(ctx, min(readyPoll+time.Since(began)/2, progressPoll)); err != nil {
+			return context.Cause(ctx)
+		}
+		isOver = len(starting) > 0 || time.Since(lastStarting) >= settleTime
+		for _, c := range starting {
+			if c.hasCrashed(ctx) {
+				c.fault = "has crashed after it was ready, and " + c.fault
+				return c.failure(ctx)
+			}
+			c.clock.countsFrom = quietSince
+			if c.clock.mayGoOn(ctx) {
+				isOver = false
+				lastStarting = time.Now()
+			}
+		}
+	}
+}
+
+// look makes the checks that have not passed yet, and prints a new fault.
+func (c *appCheck) look(ctx context.Context) {
+	d := c.deployment
+	var faults []string
+	c.isStarting = false
+	if c.image != nil {
+		if err := runCheck(ctx, d, "", c.image.GetCommand(), c.image.Limit()); err != nil {
+			faults = append(faults, fmt.Sprintf("fails the HEALTHCHECK of its image (%v), which has passed before", err))
+			c.isStarting = true
+		} else {
+			c.image = nil
+		}
+	}
+	statuses, _ := probe.Request(ctx, execpb.NewExecClient(d.Conn), d.AppRef(""), c.paths) // It fails only when ctx ends.
+	for i, status := range statuses {
+		c.paths[i].After = status
+		if probe.IsUnavailable(status) {
+			c.isStarting = true
+			c.clock.allowed = max(c.clock.allowed, d.row.GetService().StartLimit())
+		}
+	}
+	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool { return !probe.IsWorse(p.After, p.Before) })
+	if len(c.paths) > 0 {
+		faults = append(faults, describeWorse(c.paths))
+	}
+	fault := strings.Join(faults, ", and ")
+	if fault != "" && fault != c.fault && ctx.Err() == nil {
+		d.Printf("waiting, because %s %s\n", d.row.GetApp().GetApp(), fault)
+	}
+	c.fault = fault
+}
+
+func describeWorse(paths []probe.Path) string {
+	p := paths[0]
+	text := fmt.Sprintf("answers %s instead of %d at %s", probe.Describe(p.After), p.Before, p.URL)
+	if len(paths) > 1 {
+		text += fmt.Sprintf(" (and worse at %d more)", len(paths)-1)
+	}
+	return text
+}
+
+// hasCrashed reports whether an instance has exited since the last call. An app in a crash loop logs and writes too.
+func (c *appCheck) hasCrashed(ctx context.Context) bool {
+	v, err := readVitals(ctx, c.deployment.operation, c.deployment.row.GetId())
+	if err != nil {
+		return false
+	}
+	crashed := hasRisen(c.crashes, v.crashes)
+	maps.Copy(c.crashes, v.crashes)
+	return crashed
+}
+
+// failure prints the last lines of the app, and returns its fault.
+func (c *appCheck) failure(ctx context.Context) error {
+	d := c.deployment
+	if v, err := readVitals(ctx, d.operation, d.row.GetId()); err == nil {
+		showLastLines(ctx, d.operation, d.row, v.instances)
+	}
+	return errs.New(errs.Conflict, "v%d of %s %s%s (if that is intended, add -skip-checks)",
+		d.row.GetSequence(), d.row.GetApp().GetApp(), c.fault, c.clock.explain())
+}

@@ -1,0 +1,117 @@
+//go:build faults
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"waypoint/test/dockerd"
+	"waypoint/test/must"
+)
+
+// shelfProject has an app from a tag, with a start of 8 s.
+const shelfProject = `
+project = %q
+app "store" {
+  health { start = "8s" }
+  build {
+    use "docker-ref" { image = %q }
+  }
+  deploy {
+    use "docker" { volumes = [%s] }
+  }
+}`
+
+// serveShelf serves the directory /www.
+const serveShelf = "exec httpd -f -p $PORT -h /www"
+
+func newShelf(t *testing.T, project string) *tagUser {
+	u := newTagUser(t, project, "docker-ref")
+	mountInShelf(u, "")
+	return u
+}
+
+func mountInShelf(u *tagUser, volumes string) {
+	text := fmt.Sprintf(shelfProject, u.project, u.image, volumes)
+	must.NoError(u, os.WriteFile(filepath.Join(u.cluster.WorkDir, "waypoint.hcl"), []byte(text), 0o644))
+}
+
+// publishShelf moves the tag to a build with two pages, more instructions for its Dockerfile, and a script to run.
+func publishShelf(u *tagUser, version, instructions, script string) {
+	dir := u.TempDir()
+	text := fmt.Sprintf("FROM busybox\nCOPY page /www/index.html\nCOPY page /www/books\nENV PG_VERSION=%s OF=%s\n%s\n"+
+		`CMD ["sh", "-c", %q]`, version, u.project, instructions, script)
+	must.NoError(u, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(text), 0o644))
+	must.NoError(u, os.WriteFile(filepath.Join(dir, "page"), []byte("page"), 0o644))
+	dockerd.Docker(u, "build", "--tag="+u.image, dir)
+	dockerd.Docker(u, "push", u.image)
+}
+
+func visitShelf(u *tagUser, path string) {
+	u.Helper()
+	req, err := http.NewRequestWithContext(u.Context(), http.MethodGet, "http://"+u.cluster.Nodes[0].URL+path, nil)
+	must.NoError(u, err)
+	req.Host = "store.localhost"
+	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	must.NoError(u, err)
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		u.Fatalf("the site answers %s for %s", answer.Status, path)
+	}
+}
+
+func TestAnUpdateMustDoWhatTheServingVersionDoes(t *testing.T) {
+	const check = "HEALTHCHECK --interval=1s CMD test ! -e /sick"
+	u := newShelf(t, "compared")
+	publishShelf(u, "1", check, serveShelf)
+	u.sees(true, "", "up")
+	visitShelf(u, "/books")
+
+	publishShelf(u, "2", check, "rm /www/books; "+serveShelf)
+	u.sees(false, "answers 404 instead of 200 at", "update")
+	visitShelf(u, "/books")
+	publishShelf(u, "3", check, "touch /sick; "+serveShelf)
+	u.sees(false, "fails the HEALTHCHECK of its image (exit code 1), which has passed before", "update")
+	u.runs("1")
+
+	publishShelf(u, "4", check, "touch /sick; (sleep 5; rm /sick) & "+serveShelf)
+	u.sees(true, "as before: 2 paths and 1 image check", "update")
+	publishShelf(u, "5", check, "touch /sick; "+serveShelf)
+	u.sees(true, "", "update", "-skip-checks")
+	publishShelf(u, "6", check, "touch /sick; "+serveShelf)
+	u.sees(true, "does not count, because it fails already", "update")
+	u.runs("6")
+}
+
+func TestAVolumeThatHasMovedIsRefused(t *testing.T) {
+	u := newShelf(t, "relocated")
+	mountInShelf(u, `"rows:/old"`)
+	publishShelf(u, "1", "VOLUME /old", serveShelf)
+	u.sees(true, "", "up")
+	publishShelf(u, "2", "VOLUME /new", serveShelf)
+	u.sees(false, "has moved a VOLUME from /old to /new", "up")
+	u.runs("1")
+	mountInShelf(u, `"rows:/new"`)
+	u.sees(true, "", "up")
+	u.runs("2")
+}
+
+func TestAMigrationIsWaitedForWhileItLogsAndWrites(t *testing.T) {
+	migration := func(step string) string {
+		return "for i in $(seq 50); do " + step + "; sleep 1; done; " + serveShelf
+	}
+	u := newShelf(t, "migrates")
+	mountInShelf(u, `"rows:/data"`)
+	publishShelf(u, "1", "", migration("echo row $i | tee /data/rows"))
+	u.sees(false, "the limit of 20s is reached", "up", "-max-start=20s")
+	u.sees(true, "it logs and writes, so it gets up to 6h", "up")
+	publishShelf(u, "2", "", migration("echo attempt $i | tee /data/errors.log"))
+	if out := u.sees(false, "opened no port within 8s", "up"); strings.Contains(out, "still starting") {
+		t.Error("logs alone have counted as progress")
+	}
+}
