@@ -63,14 +63,16 @@ func beginChange(o *op, job *jobpb.Job) (*checkpointpb.Kept, error) {
 func noteDeployment(o *op, d *deploymentpb.Deployment) {
 	c := proto.CloneOf(o.CheckpointOf(o.caller.job))
 	kept := c.GetKept()
-	if !kept.IsOpen() || kept.GetUndo() || len(kept.GetDeployments()) >= maxNotedDeployments {
+	name := fmt.Sprintf("%s/v%d", d.GetApp().GetApp(), d.GetSequence())
+	isNoted := o.active(nodeVersion7) && slices.Contains(kept.GetDeployments(), name)
+	if !kept.IsOpen() || kept.GetUndo() || isNoted || len(kept.GetDeployments()) >= maxNotedDeployments {
 		return
 	}
 	if len(kept.GetDeployments()) == 0 && state.CheckSnapshots(o.Tx, c) != nil && !isOfUpdate(o, c) {
 		discardCheckpoint(o, c) // The job has given up on it, and a late snapshot could have the new version's writes.
 		return
 	}
-	kept.Deployments = append(kept.Deployments, fmt.Sprintf("%s/v%d", d.GetApp().GetApp(), d.GetSequence()))
+	kept.Deployments = append(kept.Deployments, name)
 	state.Put(o.WriteTx, c)
 	editSnapshots(o, c, func(v *copiespb.Volume, s *copiespb.Snapshot) bool {
 		s.Deployments = kept.GetDeployments()
@@ -94,7 +96,7 @@ func endChangeOf(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) {
 	case !c.GetKept().IsOpen() || isOfUpdate(o, c):
 	case job.GetState() == jobpb.State_STATE_SUCCEEDED:
 		endChange(o, c, checkpointpb.Kept_OUTCOME_SUCCEEDED)
-	case c.GetKept().GetStandalone():
+	case c.GetKept().GetStandalone(), hasReturnedTo(o, c):
 		discardCheckpoint(o, c)
 	default:
 		endChange(o, c, checkpointpb.Kept_OUTCOME_FAILED)

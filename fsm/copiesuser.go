@@ -34,6 +34,9 @@ func aboutRestoredCopies(o *op, c *commandpb.CopiesRestore) ([]subject, error) {
 	if o.caller.job != nil && update.GetJobId() == o.caller.job.GetId() {
 		return aboutCallingJob(o, c)
 	}
+	if returningDeployment(o, c.GetRequest()) != nil {
+		return aboutCallingJob(o, c)
+	}
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER {
 		return nil, errs.New(errs.PermissionDenied, "only users set volumes back")
 	}
@@ -124,8 +127,11 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	if o.caller.job == nil { // The only job that may send the command is that of an update.
+	if o.UpdateOf(o.caller.job) == nil {
 		if err := checkConditions(o, state.WorkspaceOf(v), state.ActionSetVolumeBack); err != nil {
+			return nil, err
+		}
+		if err := noteVolumeReturn(o, request); err != nil {
 			return nil, err
 		}
 	}

@@ -67,6 +67,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	}
 	state.Put(o.WriteTx, row)
 	noteDeployment(o, row)
+	noteNewcomer(o, row)
 	keepLegacyDefaults(o, row)
 	assignLabels(o, row)
 	claimPorts(o, row.GetApp())
@@ -168,6 +169,9 @@ func deploymentDestroy(o *op, c *commandpb.DeploymentDestroy) (*commandpb.Result
 		return nil, err
 	}
 	endDeployment(o, deployment)
+	if c := o.CheckpointOf(o.Job(deployment.GetFence().GetJobId())); c.GetKept().HasFailed() && hasReturnedTo(o, c) {
+		discardCheckpoint(o, c) // The job was lost, and another one has returned the files.
+	}
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: deployment.GetSequence()}, nil
 }
 

@@ -82,6 +82,8 @@ func addAppKinds(k kinds) {
 	add(k, 1, buildCreate, aboutNewBuild)
 	add(k, 1, buildFinish, aboutBuild)
 	add(k, 1, deploymentCreate, aboutNewDeployment)
+	add(k, nodeVersion7, deploymentStart, aboutDeployment)
+	add(k, nodeVersion7, deploymentReach, aboutDeployment)
 	add(k, 1, deploymentFinish, aboutDeployment)
 	add(k, 1, deploymentDestroy, aboutDeployment)
 	add(k, 1, deploymentRestart, aboutDeployment)

@@ -62,6 +62,7 @@ func execStart(o *op, c *commandpb.ExecStart) (*commandpb.Result, error) {
 		return unchanged(s.GetId()), nil
 	}
 	state.Put(o.WriteTx, row)
+	closeWayBack(o, o.Deployment(row.GetDeploymentId()), "a user has run a command in the new version")
 	return done(s.GetId()), nil
 }
 

@@ -68,6 +68,7 @@ func instanceAttach(o *op, c *commandpb.InstanceAttach) (*commandpb.Result, erro
 	row.PhaseSince = phaseSince(o, row, old)
 	row.Homes = homes(o, row, old)
 	state.Put(o.WriteTx, row)
+	noteReady(o, row)
 	followBackend(o, row.GetApp())
 	return done(row.GetId()), nil
 }
@@ -172,6 +173,7 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 		row.ChangedAt = o.now
 	}
 	state.Put(o.WriteTx, row)
+	noteReady(o, row)
 	if row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED {
 		endUnknown(o, o.ExecSessionsIn(c.GetId()), "its instance exited")
 	}

@@ -393,6 +393,12 @@ func (d drawer) operation() proto.Message {
 			Token: &authpb.Token{Id: "t-" + id},
 		}
 	case 3:
+		switch pick(d, "step", "finish", "finish", "finish", "start", "reach") {
+		case "start":
+			return &commandpb.DeploymentStart{Id: d.id("d"), Fence: d.fence(), WantsWayBack: true, SnapshotId: d.id("s")}
+		case "reach":
+			return &commandpb.DeploymentReach{Id: d.id("d")}
+		}
 		return &commandpb.DeploymentFinish{Id: d.id("d"), Fence: d.fence(), Error: pick(d, "failure", "", "", "", "broken")}
 	case 4:
 		return &commandpb.DeploymentDestroy{Id: d.id("d"), Fence: d.fence()}

@@ -11,6 +11,7 @@ import (
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/allowance"
+	"waypoint/internal/backup"
 	"waypoint/runner/plugin"
 )
 
@@ -95,19 +96,11 @@ func obstaclesOf(d deployment, releaser string) (all []string) {
 	for _, port := range d.row.GetPorts() {
 		add(port.GetOnMachines() && !hasFirewalls, "publishes port %s, which only a machine's firewall can hold", port.Label())
 	}
-	var ofProject []string
 	for _, v := range d.row.GetStorage().GetVolumes() {
 		add(!v.GetHasCopies(), "writes to the plain volume %s, which cannot go back", v.GetName())
-		ofProject = append(ofProject, "volume "+v.GetName(), "volume "+v.GetSource())
 	}
-	for _, item := range d.row.GetStorage().GetShared() {
-		add(!slices.Contains(ofProject, item) && !isVolatile(item), "writes to the %s of its machine", item)
+	for _, item := range backup.Uncovered(d.row.GetStorage()) {
+		add(true, "writes to the %s of its machine", item)
 	}
 	return all
-}
-
-// isVolatile reports whether an item of plugin.Plan.Shared is a directory for devices or sockets, which keeps no data.
-func isVolatile(item string) bool {
-	isInside := func(dir string) bool { return strings.HasPrefix(item+"/", "directory "+dir+"/") }
-	return slices.ContainsFunc([]string{"/dev", "/proc", "/run", "/sys", "/var/run"}, isInside)
 }

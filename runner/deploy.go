@@ -48,7 +48,9 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		why := fmt.Sprintf("v%d has not changed, and %s; deploy it anyway with -force", same.GetSequence(), cost)
 		return nil, s.skip("deploy", why)
 	}
-	beforeChange(ctx, s.pipeline)
+	if len(s.app.Deploy.HooksAt(projectfile.Before)) > 0 || !s.Registration.GetRecordsStarts() {
+		beforeChange(ctx, s.pipeline)
+	}
 	err = s.Stage("deploy", s.app.Name, func() (_ string, err error) {
 		if record == nil {
 			record, err = s.findArtifact(ctx)
@@ -185,6 +187,7 @@ func (s *deployStage) deployArtifact(
 	if prepared := s.prepared[s.app.Name]; prepared != nil {
 		req.Prepared = prepared.image
 	}
+	announceStart(ctx, s, req, plan)
 	create := &deploymentpb.CreateDeploymentRequest{
 		App:        s.ref(),
 		Fence:      s.Fence,

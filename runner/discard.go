@@ -78,10 +78,18 @@ func lastOutput(ctx context.Context, o *operation, i instance, lines uint32) str
 }
 
 // discard destroys a failed deployment, even if the job was canceled, unless the user wants to keep it. If the serving
-// deployment was stopped for the failed deployment, it is started again.
+// deployment was stopped for the failed deployment, it is started again, on its own files if these may return.
 func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	if s.attempt.update != nil {
 		return // The serving deployment must not start before the revert has returned its data.
+	}
+	var mixed error
+	if s.replaced && s.checkpoint != nil {
+		var hasReturned bool
+		hasReturned, mixed = returnFiles(context.WithoutCancel(ctx), s.deployment(d))
+		if hasReturned {
+			s.checkpoint.returned.Store(s.app.Name, true)
+		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
@@ -95,6 +103,8 @@ func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	serving := s.serving(ctx)
 	switch {
 	case serving == nil || serving.IsOver():
+	case mixed != nil:
+		s.Printf("v%d stays stopped: %v\n", serving.GetSequence(), mixed)
 	case s.replaced:
 		s.deployment(serving).startAgain(ctx)
 	default:

@@ -16,7 +16,7 @@ import (
 const platformTimeout = 2 * time.Minute
 
 // undoLost undoes the half-done work of a job whose runner was lost. It destroys the deployment that the job has begun,
-// and starts the serving deployment again.
+// returns that deployment's volumes if they may, and starts the serving deployment again.
 func (s restartStage) undoLost(ctx context.Context) error {
 	return s.Stage("restore", s.Spec.GetApp(), func() (string, error) {
 		lost := s.Spec.GetLost()
@@ -50,14 +50,25 @@ func (s restartStage) undoOnce(ctx context.Context) (string, error) {
 		}
 		return err
 	}
+	staysStopped := map[string]bool{} // by app
 	destroy := func(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
+		if _, mixed := returnFiles(ctx, s.deployment(d)); mixed != nil {
+			staysStopped[d.GetApp().GetApp()] = true
+			return "", mixed
+		}
 		return "destroyed", s.deployment(d).destroy(ctx)
+	}
+	start := func(ctx context.Context, d *deploymentpb.Deployment) (string, error) {
+		if staysStopped[d.GetApp().GetApp()] {
+			return "", nil
+		}
+		return s.runServing(ctx, d)
 	}
 	for _, id := range s.Spec.GetLost().GetDeploymentIds() {
 		failures = append(failures, apply(id, destroy))
 	}
 	for _, id := range s.Spec.GetDeploymentIds() {
-		failures = append(failures, apply(id, s.runServing))
+		failures = append(failures, apply(id, start))
 	}
 	return strings.Join(done, ", "), errors.Join(failures...)
 }

@@ -10,17 +10,23 @@ import (
 	"time"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/client"
 	"waypoint/runner/data"
 	"waypoint/runner/job"
+	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
 
 // This file gives an "up" that is not atomic a way back.
 
-// upCheckpointLimit is how long a checkpoint can delay a deployment, which may be the one that repairs the site.
-const upCheckpointLimit = 45 * time.Second
+const (
+	// upCheckpointLimit is how long a checkpoint can delay a deployment, which may be the one that repairs the site.
+	upCheckpointLimit = 45 * time.Second
+	// stoppedCheckpointLimit takes its place while the app is stopped, because requests wait for only 30 s.
+	stoppedCheckpointLimit = 15 * time.Second
+)
 
 // upCheckpoint is the checkpoint that an "up" or a "deploy" takes before its first change.
 type upCheckpoint struct {
@@ -28,6 +34,7 @@ type upCheckpoint struct {
 	taken *checkpointpb.Checkpoint // nil if the job has none
 	// lastGoodID names that checkpoint or, if jobs before this one have failed, the one from before the first of them.
 	lastGoodID string
+	returned   sync.Map // has the names of the apps whose volumes have returned
 }
 
 // withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
@@ -50,25 +57,55 @@ func withWayBack(p *pipeline, deploy func() error) error {
 }
 
 // beforeChange takes the job's checkpoint at its first call, if the workspace has data. Further calls wait for that.
-func beforeChange(ctx context.Context, p *pipeline) {
+func beforeChange(ctx context.Context, p *pipeline) { takeOnce(ctx, p, upCheckpointLimit) }
+
+// takeOnce is beforeChange with a time limit. It returns the checkpoint's ID if this call has taken it.
+func takeOnce(ctx context.Context, p *pipeline, limit time.Duration) (id string) {
 	if p.checkpoint == nil || !p.Registration.GetNeedsCheckpoint() {
-		return
+		return ""
 	}
 	p.checkpoint.once.Do(func() {
-		ctx, cancel := context.WithTimeout(ctx, upCheckpointLimit)
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		_ = p.Stage(data.CheckpointStage, "", func() (string, error) { // It returns nil.
-			request := &checkpointpb.TakeRequest{Fence: p.Fence}
-			answer, err := checkpointpb.NewCheckpointServiceClient(p.Conn).Take(ctx, request, client.Waits(upCheckpointLimit))
-			if err != nil {
-				p.Printf("Warning: there is no backup from right before this job: %v\n", err)
-				return "going on without one", nil
-			}
+		// The stage has no heading, because it is in the middle of another one.
+		p.UpdateStage(data.CheckpointStage, "", jobpb.StageState_STAGE_STATE_RUNNING, "")
+		message := "going on without one"
+		request := &checkpointpb.TakeRequest{Fence: p.Fence}
+		answer, err := checkpointpb.NewCheckpointServiceClient(p.Conn).Take(ctx, request, client.Waits(limit))
+		if err != nil {
+			p.Printf("Warning: there is no backup from right before this job: %v\n", err)
+		} else {
+			id = answer.GetCheckpoint().GetId()
+			message = "backup " + id
 			p.checkpoint.taken = answer.GetCheckpoint()
 			p.checkpoint.lastGoodID = findLastGood(ctx, p, answer.GetCheckpoint())
-			return "backup " + answer.GetCheckpoint().GetId(), nil
-		})
+		}
+		p.UpdateStage(data.CheckpointStage, "", jobpb.StageState_STAGE_STATE_SUCCEEDED, message)
+		p.Printf("%s: %s\n", data.CheckpointStage, message)
 	})
+	return id
+}
+
+// announceStart lets the platform decide when the job takes its checkpoint, so that a return to it drops few writes.
+// If the platform cannot, the checkpoint is taken now.
+func announceStart(ctx context.Context, s *deployStage, req *plugin.DeployRequest, plan *plugin.Plan) {
+	if s.checkpoint == nil || !plan.AnnouncesStart || !s.Registration.GetRecordsStarts() {
+		beforeChange(ctx, s.pipeline)
+		return
+	}
+	req.BeforeStart = func(ctx context.Context, start plugin.Start) error {
+		limit := upCheckpointLimit
+		if start.Replaces {
+			limit = stoppedCheckpointLimit
+		}
+		request := &deploymentpb.StartDeploymentRequest{Id: req.ID, Fence: s.Fence}
+		request.CheckpointId = takeOnce(ctx, s.pipeline, limit)
+		request.WantsWayBack = start.Replaces && start.IsEnclosed && !s.Spec.GetKeepFailed()
+		if _, err := s.deployments.StartDeployment(ctx, request); err != nil {
+			return fmt.Errorf("record the start: %w", err)
+		}
+		return nil
+	}
 }
 
 // findLastGood returns the ID of the newest checkpoint whose data no failed job has changed. If that is not known, it
@@ -85,9 +122,12 @@ func findLastGood(ctx context.Context, p *pipeline, taken *checkpointpb.Checkpoi
 // describeAftermath says what the stages of a failed job have changed, or returns "".
 func describeAftermath(stages []job.StageState, u *upCheckpoint) string {
 	c := u.taken
-	var released, tried []string
+	var released, tried, returned []string
 	for _, s := range stages {
+		_, hasReturned := u.returned.Load(s.GetApp())
 		switch {
+		case s.GetName() == "deploy" && hasReturned:
+			returned = append(returned, s.GetApp())
 		case s.GetName() == "deploy" && s.GetState() != jobpb.StageState_STAGE_STATE_SKIPPED:
 			tried = append(tried, s.GetApp())
 		case s.GetName() == "release" && s.GetState() == jobpb.StageState_STAGE_STATE_SUCCEEDED:
@@ -99,7 +139,11 @@ func describeAftermath(stages []job.StageState, u *upCheckpoint) string {
 	if len(released) > 0 {
 		parts = append(parts, "the job has changed "+strings.Join(released, ", "))
 	}
-	if c == nil {
+	if len(returned) > 0 {
+		parts = append(parts, "the files of "+strings.Join(returned, ", ")+" are as before")
+	}
+	isAsBefore := len(returned) > 0 && len(released)+len(tried) == 0 && !c.GetKept().GetAfterFailure()
+	if c == nil || isAsBefore {
 		return strings.Join(parts, "; ")
 	}
 	if len(tried) > 0 {

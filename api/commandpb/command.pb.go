@@ -212,6 +212,8 @@ type Command struct {
 	//	*Command_BuildCreate
 	//	*Command_BuildFinish
 	//	*Command_DeploymentCreate
+	//	*Command_DeploymentStart
+	//	*Command_DeploymentReach
 	//	*Command_DeploymentFinish
 	//	*Command_DeploymentDestroy
 	//	*Command_ReleaseCreate
@@ -767,6 +769,24 @@ func (x *Command) GetDeploymentCreate() *DeploymentCreate {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DeploymentCreate); ok {
 			return x.DeploymentCreate
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeploymentStart() *DeploymentStart {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeploymentStart); ok {
+			return x.DeploymentStart
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeploymentReach() *DeploymentReach {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeploymentReach); ok {
+			return x.DeploymentReach
 		}
 	}
 	return nil
@@ -1861,6 +1881,14 @@ type Command_DeploymentCreate struct {
 	DeploymentCreate *DeploymentCreate `protobuf:"bytes,52,opt,name=deployment_create,json=deploymentCreate,proto3,oneof"` // 1
 }
 
+type Command_DeploymentStart struct {
+	DeploymentStart *DeploymentStart `protobuf:"bytes,930,opt,name=deployment_start,json=deploymentStart,proto3,oneof"` // 7
+}
+
+type Command_DeploymentReach struct {
+	DeploymentReach *DeploymentReach `protobuf:"bytes,931,opt,name=deployment_reach,json=deploymentReach,proto3,oneof"` // 7
+}
+
 type Command_DeploymentFinish struct {
 	DeploymentFinish *DeploymentFinish `protobuf:"bytes,53,opt,name=deployment_finish,json=deploymentFinish,proto3,oneof"` // 1
 }
@@ -2352,6 +2380,10 @@ func (*Command_BuildCreate) isCommand_Kind() {}
 func (*Command_BuildFinish) isCommand_Kind() {}
 
 func (*Command_DeploymentCreate) isCommand_Kind() {}
+
+func (*Command_DeploymentStart) isCommand_Kind() {}
+
+func (*Command_DeploymentReach) isCommand_Kind() {}
 
 func (*Command_DeploymentFinish) isCommand_Kind() {}
 
@@ -7182,6 +7214,129 @@ func (x *DeploymentCreate) GetToken() *authpb.Token {
 	return nil
 }
 
+// DeploymentStart is described at waypoint.deployment.StartDeploymentRequest.
+type DeploymentStart struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Id           string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Fence        *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	WantsWayBack bool                   `protobuf:"varint,3,opt,name=wants_way_back,json=wantsWayBack,proto3" json:"wants_way_back,omitempty"`
+	CheckpointId string                 `protobuf:"bytes,4,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	// snapshot_id is for the volumes that the checkpoint lacks.
+	SnapshotId    string `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentStart) Reset() {
+	*x = DeploymentStart{}
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentStart) ProtoMessage() {}
+
+func (x *DeploymentStart) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentStart.ProtoReflect.Descriptor instead.
+func (*DeploymentStart) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *DeploymentStart) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeploymentStart) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *DeploymentStart) GetWantsWayBack() bool {
+	if x != nil {
+		return x.WantsWayBack
+	}
+	return false
+}
+
+func (x *DeploymentStart) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+func (x *DeploymentStart) GetSnapshotId() string {
+	if x != nil {
+		return x.SnapshotId
+	}
+	return ""
+}
+
+// DeploymentReach records that a user connects to an instance of the deployment, and may write through it.
+type DeploymentReach struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentReach) Reset() {
+	*x = DeploymentReach{}
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentReach) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentReach) ProtoMessage() {}
+
+func (x *DeploymentReach) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentReach.ProtoReflect.Descriptor instead.
+func (*DeploymentReach) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *DeploymentReach) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type DeploymentFinish struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -7194,7 +7349,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7206,7 +7361,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7219,7 +7374,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -7260,7 +7415,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7272,7 +7427,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7285,7 +7440,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -7312,7 +7467,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7479,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7492,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -7359,7 +7514,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7371,7 +7526,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7384,7 +7539,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7417,7 +7572,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7429,7 +7584,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7442,7 +7597,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7465,7 +7620,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +7632,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +7645,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7539,7 +7694,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7551,7 +7706,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7564,7 +7719,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7600,7 +7755,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7612,7 +7767,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7625,7 +7780,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7758,7 +7913,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7770,7 +7925,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7783,7 +7938,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7803,7 +7958,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7815,7 +7970,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7828,7 +7983,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7850,7 +8005,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7862,7 +8017,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7875,7 +8030,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7905,7 +8060,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7917,7 +8072,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7930,7 +8085,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7961,7 +8116,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7973,7 +8128,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7986,7 +8141,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -8026,7 +8181,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8038,7 +8193,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8051,7 +8206,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -8074,7 +8229,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8086,7 +8241,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8099,7 +8254,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -8149,7 +8304,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8161,7 +8316,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8174,7 +8329,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -8202,7 +8357,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8214,7 +8369,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8227,7 +8382,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -8264,7 +8419,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8276,7 +8431,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8289,7 +8444,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *JobAssign) GetId() string {
@@ -8323,7 +8478,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8335,7 +8490,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8348,7 +8503,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8382,7 +8537,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8394,7 +8549,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8407,7 +8562,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8484,7 +8639,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8496,7 +8651,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8509,7 +8664,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8540,7 +8695,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8552,7 +8707,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8565,7 +8720,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8613,7 +8768,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8625,7 +8780,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8638,7 +8793,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -8694,7 +8849,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8706,7 +8861,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8719,7 +8874,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8738,7 +8893,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8750,7 +8905,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8763,7 +8918,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8785,7 +8940,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8797,7 +8952,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8810,7 +8965,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8844,7 +8999,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8856,7 +9011,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8869,7 +9024,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8892,7 +9047,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8904,7 +9059,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8917,7 +9072,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8958,7 +9113,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8970,7 +9125,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8983,7 +9138,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -9013,7 +9168,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9025,7 +9180,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9038,7 +9193,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -9080,7 +9235,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9092,7 +9247,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9105,7 +9260,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -9132,7 +9287,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9144,7 +9299,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9157,7 +9312,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -9178,7 +9333,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9190,7 +9345,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9203,7 +9358,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -9230,7 +9385,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9242,7 +9397,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9255,7 +9410,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -9287,7 +9442,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9299,7 +9454,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9312,7 +9467,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -9369,7 +9524,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9381,7 +9536,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9394,7 +9549,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9429,7 +9584,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9441,7 +9596,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9454,7 +9609,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9483,7 +9638,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9495,7 +9650,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9508,7 +9663,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9548,7 +9703,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9560,7 +9715,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9573,7 +9728,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9627,7 +9782,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9639,7 +9794,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9652,7 +9807,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9671,7 +9826,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9683,7 +9838,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9696,7 +9851,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -9715,7 +9870,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9727,7 +9882,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9740,7 +9895,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9760,7 +9915,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9772,7 +9927,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9785,7 +9940,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9805,7 +9960,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9817,7 +9972,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9830,7 +9985,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9849,7 +10004,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9861,7 +10016,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9874,7 +10029,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9895,7 +10050,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9907,7 +10062,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9920,7 +10075,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9948,7 +10103,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9960,7 +10115,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9973,7 +10128,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -10004,7 +10159,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10016,7 +10171,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10029,7 +10184,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -10074,7 +10229,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10086,7 +10241,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10099,7 +10254,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -10148,7 +10303,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10160,7 +10315,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10173,7 +10328,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -10206,7 +10361,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10218,7 +10373,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10231,7 +10386,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *PostReport) GetProject() string {
@@ -10293,7 +10448,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10305,7 +10460,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10318,7 +10473,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -10339,7 +10494,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10351,7 +10506,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10364,7 +10519,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10391,7 +10546,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10403,7 +10558,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10416,7 +10571,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10436,7 +10591,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +10603,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +10616,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10485,7 +10640,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10497,7 +10652,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10510,7 +10665,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10563,7 +10718,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10575,7 +10730,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10588,7 +10743,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10648,7 +10803,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10660,7 +10815,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10673,7 +10828,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -10728,7 +10883,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10740,7 +10895,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10753,7 +10908,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10773,7 +10928,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10785,7 +10940,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10798,7 +10953,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10825,7 +10980,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10837,7 +10992,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10850,7 +11005,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10872,7 +11027,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10884,7 +11039,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10897,7 +11052,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10924,7 +11079,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10936,7 +11091,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10949,7 +11104,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10969,7 +11124,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10981,7 +11136,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10994,7 +11149,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -11016,7 +11171,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11028,7 +11183,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11041,7 +11196,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -11072,7 +11227,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11084,7 +11239,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11097,7 +11252,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -11138,7 +11293,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11150,7 +11305,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11163,7 +11318,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *MachineResume) GetName() string {
@@ -11187,7 +11342,7 @@ type PatchStart struct {
 
 func (x *PatchStart) Reset() {
 	*x = PatchStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11199,7 +11354,7 @@ func (x *PatchStart) String() string {
 func (*PatchStart) ProtoMessage() {}
 
 func (x *PatchStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11212,7 +11367,7 @@ func (x *PatchStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
 func (*PatchStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PatchStart) GetId() string {
@@ -11259,7 +11414,7 @@ type PatchCancel struct {
 
 func (x *PatchCancel) Reset() {
 	*x = PatchCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +11426,7 @@ func (x *PatchCancel) String() string {
 func (*PatchCancel) ProtoMessage() {}
 
 func (x *PatchCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +11439,7 @@ func (x *PatchCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
 func (*PatchCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 // PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
@@ -11298,7 +11453,7 @@ type PatchAdvance struct {
 
 func (x *PatchAdvance) Reset() {
 	*x = PatchAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11310,7 +11465,7 @@ func (x *PatchAdvance) String() string {
 func (*PatchAdvance) ProtoMessage() {}
 
 func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11323,7 +11478,7 @@ func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
 func (*PatchAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
@@ -11353,7 +11508,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11365,7 +11520,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11378,7 +11533,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11442,7 +11597,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11454,7 +11609,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11467,7 +11622,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11494,7 +11649,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11506,7 +11661,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11519,7 +11674,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11539,7 +11694,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11551,7 +11706,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11564,7 +11719,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11584,7 +11739,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11596,7 +11751,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11609,7 +11764,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11629,7 +11784,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +11796,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +11809,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11674,7 +11829,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11686,7 +11841,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11699,7 +11854,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11721,7 +11876,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11733,7 +11888,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11746,7 +11901,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11774,7 +11929,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11786,7 +11941,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11799,7 +11954,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -11830,7 +11985,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11842,7 +11997,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11855,7 +12010,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11889,7 +12044,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11901,7 +12056,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11914,7 +12069,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11934,7 +12089,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11946,7 +12101,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11959,7 +12114,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11985,7 +12140,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11997,7 +12152,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12010,7 +12165,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -12052,7 +12207,7 @@ type BucketReport_Others struct {
 
 func (x *BucketReport_Others) Reset() {
 	*x = BucketReport_Others{}
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12064,7 +12219,7 @@ func (x *BucketReport_Others) String() string {
 func (*BucketReport_Others) ProtoMessage() {}
 
 func (x *BucketReport_Others) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12105,7 +12260,7 @@ type CheckpointsAudit_Finding struct {
 
 func (x *CheckpointsAudit_Finding) Reset() {
 	*x = CheckpointsAudit_Finding{}
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12117,7 +12272,7 @@ func (x *CheckpointsAudit_Finding) String() string {
 func (*CheckpointsAudit_Finding) ProtoMessage() {}
 
 func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12157,7 +12312,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12169,7 +12324,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12182,7 +12337,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -12210,7 +12365,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12222,7 +12377,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12235,7 +12390,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -12266,7 +12421,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc0R\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xe2S\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -12325,7 +12480,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x11config_policy_set\x18) \x01(\v2!.waypoint.command.ConfigPolicySetH\x00R\x0fconfigPolicySet\x12B\n" +
 	"\fbuild_create\x182 \x01(\v2\x1d.waypoint.command.BuildCreateH\x00R\vbuildCreate\x12B\n" +
 	"\fbuild_finish\x183 \x01(\v2\x1d.waypoint.command.BuildFinishH\x00R\vbuildFinish\x12Q\n" +
-	"\x11deployment_create\x184 \x01(\v2\".waypoint.command.DeploymentCreateH\x00R\x10deploymentCreate\x12Q\n" +
+	"\x11deployment_create\x184 \x01(\v2\".waypoint.command.DeploymentCreateH\x00R\x10deploymentCreate\x12O\n" +
+	"\x10deployment_start\x18\xa2\a \x01(\v2!.waypoint.command.DeploymentStartH\x00R\x0fdeploymentStart\x12O\n" +
+	"\x10deployment_reach\x18\xa3\a \x01(\v2!.waypoint.command.DeploymentReachH\x00R\x0fdeploymentReach\x12Q\n" +
 	"\x11deployment_finish\x185 \x01(\v2\".waypoint.command.DeploymentFinishH\x00R\x10deploymentFinish\x12T\n" +
 	"\x12deployment_destroy\x186 \x01(\v2#.waypoint.command.DeploymentDestroyH\x00R\x11deploymentDestroy\x12H\n" +
 	"\x0erelease_create\x187 \x01(\v2\x1f.waypoint.command.ReleaseCreateH\x00R\rreleaseCreate\x12H\n" +
@@ -12780,7 +12937,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
 	"deployment\x12*\n" +
-	"\x05token\x18\x02 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"|\n" +
+	"\x05token\x18\x02 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"\xbf\x01\n" +
+	"\x0fDeploymentStart\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
+	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12$\n" +
+	"\x0ewants_way_back\x18\x03 \x01(\bR\fwantsWayBack\x12#\n" +
+	"\rcheckpoint_id\x18\x04 \x01(\tR\fcheckpointId\x12\x1f\n" +
+	"\vsnapshot_id\x18\x05 \x01(\tR\n" +
+	"snapshotId\"!\n" +
+	"\x0fDeploymentReach\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"|\n" +
 	"\x10DeploymentFinish\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x14\n" +
@@ -13150,7 +13316,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 169)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 171)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -13232,191 +13398,193 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*BuildCreate)(nil),                     // 77: waypoint.command.BuildCreate
 	(*BuildFinish)(nil),                     // 78: waypoint.command.BuildFinish
 	(*DeploymentCreate)(nil),                // 79: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 80: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 81: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 82: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 83: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 84: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 85: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 86: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 87: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 88: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 89: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 90: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 91: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 92: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 93: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 94: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 95: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 96: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 97: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 98: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 99: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 100: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 101: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 102: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 103: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 104: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 105: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 106: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 107: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 108: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 109: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 110: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 111: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 112: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 113: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 114: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 115: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 116: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 117: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 118: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 119: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 120: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 121: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 122: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 123: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 124: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 125: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 126: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 127: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 128: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 129: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 130: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 131: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 132: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 133: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 134: waypoint.command.LockExpire
-	(*Request)(nil),                         // 135: waypoint.command.Request
-	(*Meta)(nil),                            // 136: waypoint.command.Meta
-	(*Counters)(nil),                        // 137: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 138: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 139: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 140: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 141: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 142: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 143: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 144: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 145: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 146: waypoint.command.MachineResume
-	(*PatchStart)(nil),                      // 147: waypoint.command.PatchStart
-	(*PatchCancel)(nil),                     // 148: waypoint.command.PatchCancel
-	(*PatchAdvance)(nil),                    // 149: waypoint.command.PatchAdvance
-	(*MachineProgress)(nil),                 // 150: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 151: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 152: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 153: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 154: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 155: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 156: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 157: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 158: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 159: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 160: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 161: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 162: waypoint.command.CopiesAdvance
-	(*BucketReport_Others)(nil),             // 163: waypoint.command.BucketReport.Others
-	(*CheckpointsAudit_Finding)(nil),        // 164: waypoint.command.CheckpointsAudit.Finding
-	nil,                                     // 165: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 166: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 167: waypoint.command.RestartGrant.Instance
-	nil,                                     // 168: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 169: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 170: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 171: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 172: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 173: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 174: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 175: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 176: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 177: waypoint.bucket.Schedule
-	(*bucketpb.Audit)(nil),                  // 178: waypoint.bucket.Audit
-	(*errpb.Error)(nil),                     // 179: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 180: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 181: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 182: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 183: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 184: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 185: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 186: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 187: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 188: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 189: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 190: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 191: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 192: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 193: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 194: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 195: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 196: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 197: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 198: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 199: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 200: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 201: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 202: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 203: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 204: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 205: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 206: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 207: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 208: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 209: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 210: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 211: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 212: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 213: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 214: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 215: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 216: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 217: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 218: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 219: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 220: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 221: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 222: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 223: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 224: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 225: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 226: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 227: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 228: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 229: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 230: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 231: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 232: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 233: waypoint.job.Stage
-	(jobpb.State)(0),                        // 234: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 235: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 236: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 237: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 238: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 239: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 240: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 241: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 242: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 243: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 244: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 245: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 246: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 247: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 248: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 249: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 250: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 251: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 252: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 253: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 254: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 255: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 256: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 257: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 258: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 259: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 260: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 261: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 262: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 263: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 264: waypoint.copies.Round
+	(*DeploymentStart)(nil),                 // 80: waypoint.command.DeploymentStart
+	(*DeploymentReach)(nil),                 // 81: waypoint.command.DeploymentReach
+	(*DeploymentFinish)(nil),                // 82: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 83: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 84: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 85: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 86: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 87: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 88: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 89: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 90: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 91: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 92: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 93: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 94: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 95: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 96: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 97: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 98: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 99: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 100: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 101: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 102: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 103: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 104: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 105: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 106: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 107: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 108: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 109: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 110: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 111: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 112: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 113: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 114: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 115: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 116: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 117: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 118: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 119: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 120: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 121: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 122: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 123: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 124: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 125: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 126: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 127: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 128: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 129: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 130: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 131: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 132: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 133: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 134: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 135: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 136: waypoint.command.LockExpire
+	(*Request)(nil),                         // 137: waypoint.command.Request
+	(*Meta)(nil),                            // 138: waypoint.command.Meta
+	(*Counters)(nil),                        // 139: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 140: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 141: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 142: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 143: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 144: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 145: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 146: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 147: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 148: waypoint.command.MachineResume
+	(*PatchStart)(nil),                      // 149: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 150: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 151: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 152: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 153: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 154: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 155: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 156: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 157: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 158: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 159: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 160: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 161: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 162: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 163: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 164: waypoint.command.CopiesAdvance
+	(*BucketReport_Others)(nil),             // 165: waypoint.command.BucketReport.Others
+	(*CheckpointsAudit_Finding)(nil),        // 166: waypoint.command.CheckpointsAudit.Finding
+	nil,                                     // 167: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 168: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 169: waypoint.command.RestartGrant.Instance
+	nil,                                     // 170: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 171: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 172: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 173: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 174: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 175: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 176: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 177: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 178: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 179: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 180: waypoint.bucket.Audit
+	(*errpb.Error)(nil),                     // 181: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 182: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 183: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 184: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 185: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 186: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 187: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 188: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 189: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 190: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 191: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 192: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 193: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 194: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 195: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 196: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 197: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 198: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 199: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 200: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 201: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 202: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 203: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 204: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 205: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 206: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 207: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 208: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 209: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 210: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 211: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 212: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 213: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 214: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 215: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 216: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 217: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 218: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 219: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 220: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 221: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 222: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 223: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 224: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 225: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 226: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 227: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 228: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 229: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 230: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 231: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 232: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 233: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 234: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 235: waypoint.job.Stage
+	(jobpb.State)(0),                        // 236: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 237: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 238: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 239: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 240: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 241: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 242: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 243: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 244: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 245: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 246: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 247: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 248: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 249: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 250: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 251: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 252: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 253: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 254: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 255: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 256: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 257: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 258: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 259: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 260: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 261: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 262: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 263: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 264: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 265: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 266: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -13464,304 +13632,307 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	77,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
 	78,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
 	79,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	80,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	81,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	84,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	85,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	82,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	83,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	88,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	89,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	86,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	87,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	90,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	91,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	92,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	93,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	94,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	95,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	96,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	97,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	98,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	99,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	100, // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	101, // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	102, // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	103, // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	104, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	119, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	120, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	121, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	122, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	21,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	23,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	26,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	24,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	25,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	131, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	132, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	133, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	134, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	15,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	16,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	18,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	19,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	20,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	17,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	106, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	107, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	108, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	109, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	110, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	105, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	114, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	115, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	116, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	117, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	118, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	123, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	124, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	125, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	126, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	127, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	128, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	129, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	130, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	140, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	38,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	39,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	11,  // 111: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
-	12,  // 112: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
-	141, // 113: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	142, // 114: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	144, // 115: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	145, // 116: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	146, // 117: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	150, // 118: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	147, // 119: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
-	148, // 120: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
-	149, // 121: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
-	151, // 122: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	152, // 123: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	153, // 124: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	154, // 125: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	155, // 126: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	156, // 127: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	157, // 128: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	161, // 129: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	162, // 130: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	160, // 131: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	159, // 132: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	158, // 133: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 134: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	56,  // 135: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 136: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 137: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 138: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 139: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 140: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 141: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 142: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	143, // 143: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	111, // 144: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	112, // 145: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	170, // 146: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	171, // 147: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	172, // 148: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	173, // 149: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	174, // 150: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	175, // 151: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	176, // 152: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	177, // 153: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	178, // 154: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
-	163, // 155: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
-	164, // 156: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
-	179, // 157: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	14,  // 158: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	180, // 159: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	181, // 160: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	182, // 161: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	183, // 162: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	184, // 163: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	185, // 164: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	186, // 165: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	187, // 166: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	188, // 167: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	189, // 168: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	190, // 169: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	191, // 170: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	192, // 171: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	193, // 172: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	194, // 173: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	195, // 174: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	196, // 175: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	197, // 176: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	198, // 177: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	199, // 178: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	170, // 179: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	200, // 180: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	181, // 181: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	181, // 182: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	170, // 183: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	170, // 184: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	201, // 185: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	170, // 186: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	22,  // 187: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	202, // 188: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	203, // 189: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	204, // 190: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	205, // 191: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	206, // 192: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	207, // 193: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	32,  // 194: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	181, // 195: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	29,  // 196: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	29,  // 197: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	29,  // 198: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	29,  // 199: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	208, // 200: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 201: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	29,  // 202: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	35,  // 203: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	207, // 204: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	208, // 205: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	182, // 206: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	191, // 207: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	190, // 208: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	209, // 209: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	210, // 210: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	137, // 211: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	185, // 212: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	186, // 213: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	211, // 214: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	207, // 215: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	181, // 216: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	181, // 217: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	165, // 218: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	207, // 219: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	212, // 220: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	212, // 221: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	213, // 222: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	214, // 223: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	215, // 224: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	216, // 225: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	217, // 226: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	218, // 227: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	219, // 228: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	220, // 229: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	220, // 230: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	66,  // 231: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	221, // 232: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	209, // 233: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	184, // 234: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	170, // 235: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	222, // 236: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	209, // 237: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	215, // 238: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	223, // 239: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	73,  // 240: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	224, // 241: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	185, // 242: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	170, // 243: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	186, // 244: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	187, // 245: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	181, // 246: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	170, // 247: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	170, // 248: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	170, // 249: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	188, // 250: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	170, // 251: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	225, // 252: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	226, // 253: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	227, // 254: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	166, // 255: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	167, // 256: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	228, // 257: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	208, // 258: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	229, // 259: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	230, // 260: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	170, // 261: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	231, // 262: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	232, // 263: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	170, // 264: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	233, // 265: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	170, // 266: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	234, // 267: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	235, // 268: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	170, // 269: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	236, // 270: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	201, // 271: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	190, // 272: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	201, // 273: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	170, // 274: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	190, // 275: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	201, // 276: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	201, // 277: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	170, // 278: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	237, // 279: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	201, // 280: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	236, // 281: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	238, // 282: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	113, // 283: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	201, // 284: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	208, // 285: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	208, // 286: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	201, // 287: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	201, // 288: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	239, // 289: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	240, // 290: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	191, // 291: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	210, // 292: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	241, // 293: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	194, // 294: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	242, // 295: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	243, // 296: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	208, // 297: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	208, // 298: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	208, // 299: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	208, // 300: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	208, // 301: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	208, // 302: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	244, // 303: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	245, // 304: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	13,  // 305: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	208, // 306: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	201, // 307: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	208, // 308: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	208, // 309: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	139, // 310: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	246, // 311: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	196, // 312: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	181, // 313: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	247, // 314: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	248, // 315: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	168, // 316: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	249, // 317: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	208, // 318: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	198, // 319: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	250, // 320: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	251, // 321: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	252, // 322: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	253, // 323: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	254, // 324: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	255, // 325: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	256, // 326: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	257, // 327: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	170, // 328: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	258, // 329: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	170, // 330: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	259, // 331: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	169, // 332: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	260, // 333: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	261, // 334: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	262, // 335: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	263, // 336: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	264, // 337: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	338, // [338:338] is the sub-list for method output_type
-	338, // [338:338] is the sub-list for method input_type
-	338, // [338:338] is the sub-list for extension type_name
-	338, // [338:338] is the sub-list for extension extendee
-	0,   // [0:338] is the sub-list for field type_name
+	80,  // 45: waypoint.command.Command.deployment_start:type_name -> waypoint.command.DeploymentStart
+	81,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
+	82,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	83,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	86,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	87,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	84,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	85,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	90,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	91,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	88,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	89,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	92,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	93,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	94,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	95,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	96,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	97,  // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	98,  // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	99,  // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	100, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	101, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	102, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	103, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	104, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	105, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	106, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	121, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	122, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	123, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	124, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	21,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	23,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	26,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	24,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	25,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	133, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	134, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	135, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	136, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	15,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	16,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	18,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	19,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	20,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	17,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	108, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	109, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	110, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	111, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	112, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	107, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	116, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	117, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	118, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	119, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	120, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	125, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	126, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	127, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	128, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	129, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	130, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	131, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	132, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	142, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	38,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	39,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	11,  // 113: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
+	12,  // 114: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
+	143, // 115: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	144, // 116: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	146, // 117: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	147, // 118: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	148, // 119: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	152, // 120: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	149, // 121: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	150, // 122: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	151, // 123: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	153, // 124: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	154, // 125: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	155, // 126: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	156, // 127: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	157, // 128: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	158, // 129: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	159, // 130: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	163, // 131: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	164, // 132: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	162, // 133: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	161, // 134: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	160, // 135: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 136: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	56,  // 137: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 138: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 139: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 140: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 141: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 142: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 143: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 144: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	145, // 145: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	113, // 146: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	114, // 147: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	172, // 148: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	173, // 149: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	174, // 150: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	175, // 151: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	176, // 152: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	177, // 153: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	178, // 154: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	179, // 155: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	180, // 156: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	165, // 157: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
+	166, // 158: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
+	181, // 159: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	14,  // 160: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	182, // 161: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	183, // 162: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	184, // 163: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	185, // 164: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	186, // 165: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	187, // 166: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	188, // 167: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	189, // 168: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	190, // 169: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	191, // 170: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	192, // 171: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	193, // 172: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	194, // 173: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	195, // 174: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	196, // 175: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	197, // 176: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	198, // 177: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	199, // 178: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	200, // 179: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	201, // 180: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	172, // 181: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	202, // 182: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	183, // 183: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	183, // 184: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	172, // 185: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	172, // 186: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	203, // 187: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	172, // 188: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	22,  // 189: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	204, // 190: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	205, // 191: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	206, // 192: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	207, // 193: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	208, // 194: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	209, // 195: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	32,  // 196: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	183, // 197: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	29,  // 198: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	29,  // 199: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	29,  // 200: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	29,  // 201: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	210, // 202: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 203: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	29,  // 204: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	35,  // 205: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	209, // 206: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	210, // 207: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	184, // 208: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	193, // 209: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	192, // 210: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	211, // 211: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	212, // 212: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	139, // 213: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	187, // 214: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	188, // 215: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	213, // 216: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	209, // 217: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	183, // 218: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	183, // 219: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	167, // 220: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	209, // 221: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	214, // 222: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	214, // 223: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	215, // 224: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	216, // 225: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	217, // 226: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	218, // 227: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	219, // 228: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	220, // 229: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	221, // 230: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	222, // 231: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	222, // 232: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	66,  // 233: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	223, // 234: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	211, // 235: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	186, // 236: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	172, // 237: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	224, // 238: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	211, // 239: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	217, // 240: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	225, // 241: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	73,  // 242: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	226, // 243: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	187, // 244: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	172, // 245: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	188, // 246: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	189, // 247: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	183, // 248: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	172, // 249: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
+	172, // 250: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	172, // 251: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	172, // 252: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	190, // 253: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	172, // 254: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	227, // 255: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	228, // 256: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	229, // 257: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	168, // 258: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	169, // 259: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	230, // 260: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	210, // 261: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	231, // 262: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	232, // 263: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	172, // 264: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	233, // 265: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	234, // 266: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	172, // 267: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	235, // 268: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	172, // 269: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	236, // 270: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	237, // 271: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	172, // 272: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	238, // 273: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	203, // 274: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	192, // 275: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	203, // 276: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	172, // 277: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	192, // 278: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	203, // 279: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	203, // 280: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	172, // 281: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	239, // 282: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	203, // 283: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	238, // 284: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	240, // 285: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	115, // 286: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	203, // 287: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	210, // 288: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	210, // 289: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	203, // 290: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	203, // 291: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	241, // 292: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	242, // 293: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	193, // 294: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	212, // 295: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	243, // 296: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	196, // 297: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	244, // 298: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	245, // 299: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	210, // 300: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	210, // 301: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	210, // 302: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	210, // 303: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	210, // 304: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	210, // 305: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	246, // 306: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	247, // 307: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	13,  // 308: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	210, // 309: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	203, // 310: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	210, // 311: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	210, // 312: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	141, // 313: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	248, // 314: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	198, // 315: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	183, // 316: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	249, // 317: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	250, // 318: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	170, // 319: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	251, // 320: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	210, // 321: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	200, // 322: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	252, // 323: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	253, // 324: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	254, // 325: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	255, // 326: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	256, // 327: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	257, // 328: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	258, // 329: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	259, // 330: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	172, // 331: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	260, // 332: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	172, // 333: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	261, // 334: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	171, // 335: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	262, // 336: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	263, // 337: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	264, // 338: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	265, // 339: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	266, // 340: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	341, // [341:341] is the sub-list for method output_type
+	341, // [341:341] is the sub-list for method input_type
+	341, // [341:341] is the sub-list for extension type_name
+	341, // [341:341] is the sub-list for extension extendee
+	0,   // [0:341] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -13814,6 +13985,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_BuildCreate)(nil),
 		(*Command_BuildFinish)(nil),
 		(*Command_DeploymentCreate)(nil),
+		(*Command_DeploymentStart)(nil),
+		(*Command_DeploymentReach)(nil),
 		(*Command_DeploymentFinish)(nil),
 		(*Command_DeploymentDestroy)(nil),
 		(*Command_ReleaseCreate)(nil),
@@ -13923,14 +14096,14 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[117].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[119].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   169,
+			NumMessages:   171,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -515,7 +515,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52, 0}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55, 0}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -1366,6 +1366,8 @@ type Deployment struct {
 	// early_failures counts the short runs in a row that have failed soon after the deployment succeeded. At the limit
 	// of its service, the command is not started again. Since node version 6.
 	EarlyFailures uint32 `protobuf:"varint,800,opt,name=early_failures,json=earlyFailures,proto3" json:"early_failures,omitempty"`
+	// way_back is set if the deployment's job has asked for one. Since node version 7.
+	WayBack       *WayBack `protobuf:"bytes,910,opt,name=way_back,json=wayBack,proto3" json:"way_back,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1659,6 +1661,85 @@ func (x *Deployment) GetEarlyFailures() uint32 {
 	return 0
 }
 
+func (x *Deployment) GetWayBack() *WayBack {
+	if x != nil {
+		return x.WayBack
+	}
+	return nil
+}
+
+// WayBack lets a job return the volumes of a deployment that has failed, before the earlier version starts again.
+type WayBack struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// snapshots has the IDs of the snapshots from after the earlier version's stop, by the IDs of their volumes.
+	Snapshots map[string]string      `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Since     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// obstacle says for display why the volumes must keep their files. It is empty if they may return.
+	Obstacle string `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// begun is true once a job has asked for the return of a volume.
+	Begun         bool `protobuf:"varint,4,opt,name=begun,proto3" json:"begun,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WayBack) Reset() {
+	*x = WayBack{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WayBack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WayBack) ProtoMessage() {}
+
+func (x *WayBack) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WayBack.ProtoReflect.Descriptor instead.
+func (*WayBack) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *WayBack) GetSnapshots() map[string]string {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *WayBack) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *WayBack) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *WayBack) GetBegun() bool {
+	if x != nil {
+		return x.Begun
+	}
+	return false
+}
+
 // SleepSpec is what the project file and the platform say about the sleep of a deployment.
 type SleepSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1671,7 +1752,7 @@ type SleepSpec struct {
 
 func (x *SleepSpec) Reset() {
 	*x = SleepSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1764,7 @@ func (x *SleepSpec) String() string {
 func (*SleepSpec) ProtoMessage() {}
 
 func (x *SleepSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1777,7 @@ func (x *SleepSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SleepSpec.ProtoReflect.Descriptor instead.
 func (*SleepSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SleepSpec) GetIdle() *durationpb.Duration {
@@ -1735,7 +1816,7 @@ type Sleep struct {
 
 func (x *Sleep) Reset() {
 	*x = Sleep{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1828,7 @@ func (x *Sleep) String() string {
 func (*Sleep) ProtoMessage() {}
 
 func (x *Sleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1841,7 @@ func (x *Sleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
 func (*Sleep) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sleep) GetState() SleepState {
@@ -1803,7 +1884,7 @@ type Backend struct {
 
 func (x *Backend) Reset() {
 	*x = Backend{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1896,7 @@ func (x *Backend) String() string {
 func (*Backend) ProtoMessage() {}
 
 func (x *Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1909,7 @@ func (x *Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backend.ProtoReflect.Descriptor instead.
 func (*Backend) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Backend) GetApp() string {
@@ -1868,7 +1949,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +1961,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +1974,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PortSpec) GetName() string {
@@ -1960,7 +2041,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2053,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2066,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -2046,7 +2127,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2139,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2152,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -2138,7 +2219,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2231,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2244,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Storage) GetShared() []string {
@@ -2229,7 +2310,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2322,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2335,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -2363,7 +2444,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2456,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2469,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Release) GetId() string {
@@ -2533,7 +2614,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2626,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2639,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Instance) GetId() string {
@@ -2810,7 +2891,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +2903,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +2916,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Home) GetNodeId() string {
@@ -2864,7 +2945,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2957,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2970,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -2925,7 +3006,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3018,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3031,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -2990,7 +3071,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3083,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3096,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -3037,7 +3118,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3049,7 +3130,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3062,7 +3143,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -3103,7 +3184,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3115,7 +3196,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3128,7 +3209,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -3156,7 +3237,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3249,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3262,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -3215,7 +3296,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3308,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3321,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -3267,7 +3348,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3360,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3373,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -3318,7 +3399,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3411,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3424,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -3365,7 +3446,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3458,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3471,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -3441,7 +3522,7 @@ type CreateDeploymentRequest struct {
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3534,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3547,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -3616,7 +3697,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3709,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3722,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -3679,6 +3760,115 @@ func (x *CreateDeploymentResponse) GetHasRules() bool {
 	return false
 }
 
+// StartDeployment records that the platform is about to start the instances, so that the job's checkpoint precedes
+// them. It needs node version 7.
+type StartDeploymentRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Fence *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	// wants_way_back says that the earlier version has stopped, and that nothing outside of the workspace reaches the
+	// instances except through the servers.
+	WantsWayBack bool `protobuf:"varint,3,opt,name=wants_way_back,json=wantsWayBack,proto3" json:"wants_way_back,omitempty"`
+	// checkpoint_id is set if the job has taken its checkpoint after that stop.
+	CheckpointId  string `protobuf:"bytes,4,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartDeploymentRequest) Reset() {
+	*x = StartDeploymentRequest{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartDeploymentRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartDeploymentRequest) ProtoMessage() {}
+
+func (x *StartDeploymentRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartDeploymentRequest.ProtoReflect.Descriptor instead.
+func (*StartDeploymentRequest) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *StartDeploymentRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StartDeploymentRequest) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *StartDeploymentRequest) GetWantsWayBack() bool {
+	if x != nil {
+		return x.WantsWayBack
+	}
+	return false
+}
+
+func (x *StartDeploymentRequest) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+type StartDeploymentResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartDeploymentResponse) Reset() {
+	*x = StartDeploymentResponse{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartDeploymentResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartDeploymentResponse) ProtoMessage() {}
+
+func (x *StartDeploymentResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartDeploymentResponse.ProtoReflect.Descriptor instead.
+func (*StartDeploymentResponse) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+}
+
 type FinishDeploymentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3691,7 +3881,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3893,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3906,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -3756,7 +3946,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3958,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3971,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -3803,7 +3993,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +4005,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +4018,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -3854,7 +4044,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3866,7 +4056,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3879,7 +4069,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -3898,7 +4088,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +4100,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +4113,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -3944,7 +4134,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3956,7 +4146,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3969,7 +4159,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -4008,7 +4198,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4210,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4223,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -4082,7 +4272,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4284,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4297,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -4143,7 +4333,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4345,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4358,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -4208,7 +4398,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4220,7 +4410,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4233,7 +4423,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -4257,7 +4447,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4459,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4472,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -4329,7 +4519,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4531,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4544,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -4375,7 +4565,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4577,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4590,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -4434,7 +4624,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4636,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4649,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -4490,7 +4680,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4692,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4705,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -4570,7 +4760,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4772,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4785,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4625,7 +4815,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4827,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4840,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -4716,7 +4906,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4918,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4931,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -4892,7 +5082,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4904,7 +5094,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4917,7 +5107,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -4983,7 +5173,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4995,7 +5185,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5008,7 +5198,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -5082,7 +5272,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5284,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5297,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Problem) GetKey() string {
@@ -5197,7 +5387,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5399,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5412,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Subject) GetKind() string {
@@ -5273,7 +5463,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5285,7 +5475,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5298,7 +5488,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Cause) GetKind() string {
@@ -5383,7 +5573,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5395,7 +5585,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5408,7 +5598,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Consequence) GetKind() string {
@@ -5458,7 +5648,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5470,7 +5660,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5483,7 +5673,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -5518,7 +5708,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5530,7 +5720,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5543,7 +5733,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -5573,7 +5763,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +5775,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5598,7 +5788,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -5633,7 +5823,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5645,7 +5835,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5658,7 +5848,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -5677,7 +5867,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5689,7 +5879,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5702,7 +5892,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -5724,7 +5914,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5736,7 +5926,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5749,7 +5939,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -5782,7 +5972,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5794,7 +5984,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5807,7 +5997,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -5904,7 +6094,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xbc\f\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xf6\f\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5950,7 +6140,16 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"fileFormat\x12-\n" +
 	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\x12+\n" +
 	"\x11used_memory_bytes\x18\xbf\x04 \x01(\x04R\x0fusedMemoryBytes\x12&\n" +
-	"\x0eearly_failures\x18\xa0\x06 \x01(\rR\rearlyFailures\"s\n" +
+	"\x0eearly_failures\x18\xa0\x06 \x01(\rR\rearlyFailures\x128\n" +
+	"\bway_back\x18\x8e\a \x01(\v2\x1c.waypoint.deployment.WayBackR\awayBack\"\x84\x02\n" +
+	"\aWayBack\x12P\n" +
+	"\tsnapshots\x18\x01 \x03(\v2+.waypoint.deployment.WayBack.SnapshotsEntryB\x05\x80\xe1\x18\x80\x02R\tsnapshots\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
+	"\bobstacle\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\bobstacle\x12\x14\n" +
+	"\x05begun\x18\x04 \x01(\bR\x05begun\x1a<\n" +
+	"\x0eSnapshotsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"s\n" +
 	"\tSleepSpec\x12-\n" +
 	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
 	"\x05after\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05after\x12\x1a\n" +
@@ -6152,7 +6351,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\fserver_addrs\x18\x02 \x03(\tR\vserverAddrs\x12\x1b\n" +
 	"\tserver_ca\x18\x03 \x01(\tR\bserverCa\x12)\n" +
 	"\x10entrypoint_token\x18\x04 \x01(\tR\x0fentrypointToken\x12\x1b\n" +
-	"\thas_rules\x18\x05 \x01(\bR\bhasRules\"\x92\x01\n" +
+	"\thas_rules\x18\x05 \x01(\bR\bhasRules\"\xa5\x01\n" +
+	"\x16StartDeploymentRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
+	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12$\n" +
+	"\x0ewants_way_back\x18\x03 \x01(\bR\fwantsWayBack\x12#\n" +
+	"\rcheckpoint_id\x18\x04 \x01(\tR\fcheckpointId\"\x19\n" +
+	"\x17StartDeploymentResponse\"\x92\x01\n" +
 	"\x17FinishDeploymentRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1c\n" +
@@ -6382,7 +6587,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\vPHASE_READY\x10\x02\x12\x11\n" +
 	"\rPHASE_UNREADY\x10\x03\x12\x14\n" +
 	"\x10PHASE_RESTARTING\x10\x04\x12\x10\n" +
-	"\fPHASE_ASLEEP\x10\x052\x87\r\n" +
+	"\fPHASE_ASLEEP\x10\x052\x82\x0e\n" +
 	"\x11DeploymentService\x12n\n" +
 	"\vCreateBuild\x12'.waypoint.deployment.CreateBuildRequest\x1a(.waypoint.deployment.CreateBuildResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12n\n" +
@@ -6396,7 +6601,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12}\n" +
 	"\x10CreateDeployment\x12,.waypoint.deployment.CreateDeploymentRequest\x1a-.waypoint.deployment.CreateDeploymentResponse\"\f\xea\xe0\x18\b\n" +
-	"\x02\x02\x06\x10\x02(\x04\x12}\n" +
+	"\x02\x02\x06\x10\x02(\x04\x12y\n" +
+	"\x0fStartDeployment\x12+.waypoint.deployment.StartDeploymentRequest\x1a,.waypoint.deployment.StartDeploymentResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x06\x10\x02(\x04\x12}\n" +
 	"\x10FinishDeployment\x12,.waypoint.deployment.FinishDeploymentRequest\x1a-.waypoint.deployment.FinishDeploymentResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12\x80\x01\n" +
 	"\x11DestroyDeployment\x12-.waypoint.deployment.DestroyDeploymentRequest\x1a..waypoint.deployment.DestroyDeploymentResponse\"\f\xea\xe0\x18\b\n" +
@@ -6443,7 +6650,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
@@ -6463,246 +6670,256 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*Service)(nil),                   // 15: waypoint.deployment.Service
 	(*HealthCheck)(nil),               // 16: waypoint.deployment.HealthCheck
 	(*Deployment)(nil),                // 17: waypoint.deployment.Deployment
-	(*SleepSpec)(nil),                 // 18: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 19: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 20: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 21: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 22: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 23: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 24: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 25: waypoint.deployment.Volume
-	(*Release)(nil),                   // 26: waypoint.deployment.Release
-	(*Instance)(nil),                  // 27: waypoint.deployment.Instance
-	(*Home)(nil),                      // 28: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 29: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 30: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 31: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 32: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 33: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 34: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 35: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 36: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 37: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 38: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 39: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 40: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 41: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 42: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 43: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 44: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 45: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 46: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 47: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 48: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 49: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 50: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 51: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 52: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 53: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 54: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 55: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 56: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 57: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 58: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 59: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 60: waypoint.deployment.StatusResponse
-	(*Problem)(nil),                   // 61: waypoint.deployment.Problem
-	(*Subject)(nil),                   // 62: waypoint.deployment.Subject
-	(*Cause)(nil),                     // 63: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 64: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 65: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 66: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 67: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 68: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 69: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 70: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 71: waypoint.deployment.ScaleResponse
-	nil,                               // 72: waypoint.deployment.AppStatus.UrlPortsEntry
-	(*apppb.Ref)(nil),                 // 73: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 74: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 75: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 76: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 77: waypoint.version.Build
+	(*WayBack)(nil),                   // 18: waypoint.deployment.WayBack
+	(*SleepSpec)(nil),                 // 19: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 20: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 21: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 22: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 23: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 24: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 25: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 26: waypoint.deployment.Volume
+	(*Release)(nil),                   // 27: waypoint.deployment.Release
+	(*Instance)(nil),                  // 28: waypoint.deployment.Instance
+	(*Home)(nil),                      // 29: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 30: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 31: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 32: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 33: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 34: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 35: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 36: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 37: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 38: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 39: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 40: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 41: waypoint.deployment.CreateDeploymentResponse
+	(*StartDeploymentRequest)(nil),    // 42: waypoint.deployment.StartDeploymentRequest
+	(*StartDeploymentResponse)(nil),   // 43: waypoint.deployment.StartDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 44: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 45: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 46: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 47: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 48: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 49: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 50: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 51: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 52: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 53: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 54: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 55: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 56: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 57: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 58: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 59: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 60: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 61: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 62: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 63: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                   // 64: waypoint.deployment.Problem
+	(*Subject)(nil),                   // 65: waypoint.deployment.Subject
+	(*Cause)(nil),                     // 66: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 67: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 68: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 69: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 70: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 71: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 72: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 73: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 74: waypoint.deployment.ScaleResponse
+	nil,                               // 75: waypoint.deployment.WayBack.SnapshotsEntry
+	nil,                               // 76: waypoint.deployment.AppStatus.UrlPortsEntry
+	(*apppb.Ref)(nil),                 // 77: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 78: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 79: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 80: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 81: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	73,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	77,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	74,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	78,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	75,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	73,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	74,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	77,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	78,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	14,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	13,  // 10: waypoint.deployment.Artifact.origin:type_name -> waypoint.deployment.Origin
-	74,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
+	78,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
 	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	76,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	80,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
 	16,  // 14: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
-	76,  // 15: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
-	76,  // 16: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	76,  // 17: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	73,  // 18: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	80,  // 15: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
+	80,  // 16: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	80,  // 17: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	77,  // 18: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	9,   // 19: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 20: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	74,  // 21: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 22: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	74,  // 23: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	78,  // 21: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 22: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	78,  // 23: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	15,  // 24: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	24,  // 25: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	23,  // 26: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	21,  // 27: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	75,  // 28: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	75,  // 29: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	38,  // 30: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	25,  // 25: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	24,  // 26: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	22,  // 27: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	79,  // 28: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	79,  // 29: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	39,  // 30: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
 	3,   // 31: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	20,  // 32: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	74,  // 33: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	18,  // 34: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	19,  // 35: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	21,  // 32: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	78,  // 33: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	19,  // 34: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	20,  // 35: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
 	1,   // 36: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	76,  // 37: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 38: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	74,  // 39: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	73,  // 40: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	21,  // 41: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 42: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	73,  // 43: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 44: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	76,  // 45: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	76,  // 46: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	25,  // 47: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	74,  // 48: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 49: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	73,  // 50: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 51: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 52: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	74,  // 53: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	74,  // 54: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	75,  // 55: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	73,  // 56: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 57: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	77,  // 58: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	74,  // 59: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	74,  // 60: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	74,  // 61: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	74,  // 62: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	29,  // 63: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 64: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	74,  // 65: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	28,  // 66: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	25,  // 67: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	74,  // 68: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	74,  // 69: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	73,  // 70: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 71: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 72: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 73: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 74: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 75: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 76: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 77: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	73,  // 78: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 79: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	73,  // 80: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 81: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	73,  // 82: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 83: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 84: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	24,  // 85: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	23,  // 86: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	38,  // 87: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	21,  // 88: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 89: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	18,  // 90: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 91: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	17,  // 92: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 93: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 94: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 95: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 96: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	17,  // 97: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 98: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 99: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	73,  // 100: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	17,  // 101: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	73,  // 102: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 103: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 104: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 105: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	26,  // 106: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	73,  // 107: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	26,  // 108: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	73,  // 109: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	27,  // 110: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	73,  // 111: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	73,  // 112: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 113: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	17,  // 114: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	26,  // 115: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	17,  // 116: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	72,  // 117: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
-	59,  // 118: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	25,  // 119: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	22,  // 120: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	74,  // 121: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	74,  // 122: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	58,  // 123: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	65,  // 124: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	63,  // 125: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	61,  // 126: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	62,  // 127: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 128: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	74,  // 129: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	73,  // 130: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	74,  // 131: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	64,  // 132: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	64,  // 133: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	73,  // 134: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	73,  // 135: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 136: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 137: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 138: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	30,  // 139: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	32,  // 140: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	34,  // 141: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	36,  // 142: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	39,  // 143: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	41,  // 144: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	43,  // 145: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	45,  // 146: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	47,  // 147: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	49,  // 148: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	51,  // 149: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	53,  // 150: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	55,  // 151: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	57,  // 152: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	70,  // 153: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	68,  // 154: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	66,  // 155: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	31,  // 156: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	33,  // 157: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	35,  // 158: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	37,  // 159: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	40,  // 160: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	42,  // 161: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	44,  // 162: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	46,  // 163: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	48,  // 164: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	50,  // 165: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	52,  // 166: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	54,  // 167: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	56,  // 168: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	60,  // 169: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	71,  // 170: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	69,  // 171: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	67,  // 172: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	156, // [156:173] is the sub-list for method output_type
-	139, // [139:156] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	18,  // 37: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
+	75,  // 38: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
+	78,  // 39: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
+	80,  // 40: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 41: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	78,  // 42: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	77,  // 43: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	22,  // 44: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 45: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	77,  // 46: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 47: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	80,  // 48: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	80,  // 49: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	26,  // 50: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	78,  // 51: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 52: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	77,  // 53: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 54: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 55: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	78,  // 56: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 57: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	79,  // 58: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	77,  // 59: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 60: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	81,  // 61: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	78,  // 62: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 63: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	78,  // 64: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	78,  // 65: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	30,  // 66: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 67: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	78,  // 68: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	29,  // 69: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	26,  // 70: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	78,  // 71: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	78,  // 72: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	77,  // 73: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 74: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 75: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 76: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 77: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 78: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 79: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 80: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	77,  // 81: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 82: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	77,  // 83: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 84: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	77,  // 85: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 86: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 87: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	25,  // 88: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	24,  // 89: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	39,  // 90: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	22,  // 91: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 92: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	19,  // 93: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 94: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	17,  // 95: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 96: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 97: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 98: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 99: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 100: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	17,  // 101: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 102: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 103: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	77,  // 104: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	17,  // 105: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	77,  // 106: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 107: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	27,  // 108: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 109: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	27,  // 110: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	77,  // 111: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	27,  // 112: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	77,  // 113: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	28,  // 114: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	77,  // 115: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	77,  // 116: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 117: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	17,  // 118: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	27,  // 119: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	17,  // 120: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	76,  // 121: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	62,  // 122: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	26,  // 123: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	23,  // 124: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	78,  // 125: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	78,  // 126: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	61,  // 127: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	68,  // 128: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	66,  // 129: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	64,  // 130: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	65,  // 131: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 132: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	78,  // 133: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	77,  // 134: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	78,  // 135: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	67,  // 136: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	67,  // 137: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	77,  // 138: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	77,  // 139: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 140: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 141: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 142: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	31,  // 143: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	33,  // 144: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	35,  // 145: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	37,  // 146: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	40,  // 147: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	42,  // 148: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
+	44,  // 149: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	46,  // 150: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	48,  // 151: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	50,  // 152: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	52,  // 153: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	54,  // 154: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	56,  // 155: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	58,  // 156: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	60,  // 157: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	73,  // 158: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	71,  // 159: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	69,  // 160: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	32,  // 161: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	34,  // 162: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	36,  // 163: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	38,  // 164: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	41,  // 165: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	43,  // 166: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
+	45,  // 167: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	47,  // 168: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	49,  // 169: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	51,  // 170: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	53,  // 171: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	55,  // 172: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	57,  // 173: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	59,  // 174: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	63,  // 175: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	74,  // 176: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	72,  // 177: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	70,  // 178: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	161, // [161:179] is the sub-list for method output_type
+	143, // [143:161] is the sub-list for method input_type
+	143, // [143:143] is the sub-list for extension type_name
+	143, // [143:143] is the sub-list for extension extendee
+	0,   // [0:143] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6716,7 +6933,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   64,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

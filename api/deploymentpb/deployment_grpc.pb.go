@@ -27,6 +27,7 @@ const (
 	DeploymentService_ListBuilds_FullMethodName        = "/waypoint.deployment.DeploymentService/ListBuilds"
 	DeploymentService_GetArtifact_FullMethodName       = "/waypoint.deployment.DeploymentService/GetArtifact"
 	DeploymentService_CreateDeployment_FullMethodName  = "/waypoint.deployment.DeploymentService/CreateDeployment"
+	DeploymentService_StartDeployment_FullMethodName   = "/waypoint.deployment.DeploymentService/StartDeployment"
 	DeploymentService_FinishDeployment_FullMethodName  = "/waypoint.deployment.DeploymentService/FinishDeployment"
 	DeploymentService_DestroyDeployment_FullMethodName = "/waypoint.deployment.DeploymentService/DestroyDeployment"
 	DeploymentService_GetDeployment_FullMethodName     = "/waypoint.deployment.DeploymentService/GetDeployment"
@@ -47,6 +48,7 @@ type DeploymentServiceClient interface {
 	ListBuilds(ctx context.Context, in *ListBuildsRequest, opts ...grpc.CallOption) (*ListBuildsResponse, error)
 	GetArtifact(ctx context.Context, in *GetArtifactRequest, opts ...grpc.CallOption) (*GetArtifactResponse, error)
 	CreateDeployment(ctx context.Context, in *CreateDeploymentRequest, opts ...grpc.CallOption) (*CreateDeploymentResponse, error)
+	StartDeployment(ctx context.Context, in *StartDeploymentRequest, opts ...grpc.CallOption) (*StartDeploymentResponse, error)
 	FinishDeployment(ctx context.Context, in *FinishDeploymentRequest, opts ...grpc.CallOption) (*FinishDeploymentResponse, error)
 	DestroyDeployment(ctx context.Context, in *DestroyDeploymentRequest, opts ...grpc.CallOption) (*DestroyDeploymentResponse, error)
 	GetDeployment(ctx context.Context, in *GetDeploymentRequest, opts ...grpc.CallOption) (*GetDeploymentResponse, error)
@@ -110,6 +112,16 @@ func (c *deploymentServiceClient) CreateDeployment(ctx context.Context, in *Crea
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CreateDeploymentResponse)
 	err := c.cc.Invoke(ctx, DeploymentService_CreateDeployment_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *deploymentServiceClient) StartDeployment(ctx context.Context, in *StartDeploymentRequest, opts ...grpc.CallOption) (*StartDeploymentResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StartDeploymentResponse)
+	err := c.cc.Invoke(ctx, DeploymentService_StartDeployment_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -215,6 +227,7 @@ type DeploymentServiceServer interface {
 	ListBuilds(context.Context, *ListBuildsRequest) (*ListBuildsResponse, error)
 	GetArtifact(context.Context, *GetArtifactRequest) (*GetArtifactResponse, error)
 	CreateDeployment(context.Context, *CreateDeploymentRequest) (*CreateDeploymentResponse, error)
+	StartDeployment(context.Context, *StartDeploymentRequest) (*StartDeploymentResponse, error)
 	FinishDeployment(context.Context, *FinishDeploymentRequest) (*FinishDeploymentResponse, error)
 	DestroyDeployment(context.Context, *DestroyDeploymentRequest) (*DestroyDeploymentResponse, error)
 	GetDeployment(context.Context, *GetDeploymentRequest) (*GetDeploymentResponse, error)
@@ -248,6 +261,9 @@ func (UnimplementedDeploymentServiceServer) GetArtifact(context.Context, *GetArt
 }
 func (UnimplementedDeploymentServiceServer) CreateDeployment(context.Context, *CreateDeploymentRequest) (*CreateDeploymentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateDeployment not implemented")
+}
+func (UnimplementedDeploymentServiceServer) StartDeployment(context.Context, *StartDeploymentRequest) (*StartDeploymentResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartDeployment not implemented")
 }
 func (UnimplementedDeploymentServiceServer) FinishDeployment(context.Context, *FinishDeploymentRequest) (*FinishDeploymentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishDeployment not implemented")
@@ -383,6 +399,24 @@ func _DeploymentService_CreateDeployment_Handler(srv interface{}, ctx context.Co
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(DeploymentServiceServer).CreateDeployment(ctx, req.(*CreateDeploymentRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DeploymentService_StartDeployment_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartDeploymentRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeploymentServiceServer).StartDeployment(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeploymentService_StartDeployment_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeploymentServiceServer).StartDeployment(ctx, req.(*StartDeploymentRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -575,6 +609,10 @@ var DeploymentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CreateDeployment",
 			Handler:    _DeploymentService_CreateDeployment_Handler,
+		},
+		{
+			MethodName: "StartDeployment",
+			Handler:    _DeploymentService_StartDeployment_Handler,
 		},
 		{
 			MethodName: "FinishDeployment",

@@ -2018,6 +2018,7 @@ type Registration struct {
 	Forbidden           []string               `protobuf:"bytes,560,rep,name=forbidden,proto3" json:"forbidden,omitempty"`                                                 // the allowances that a confined job must do without, sorted; empty for other jobs
 	UnguardedHosts      []string               `protobuf:"bytes,565,rep,name=unguarded_hosts,json=unguardedHosts,proto3" json:"unguarded_hosts,omitempty"`                 // for a confined job: the machines without rules for confined containers, sorted
 	NeedsCheckpoint     bool                   `protobuf:"varint,720,opt,name=needs_checkpoint,json=needsCheckpoint,proto3" json:"needs_checkpoint,omitempty"`             // the workspace has data, and the servers keep checkpoints
+	RecordsStarts       bool                   `protobuf:"varint,930,opt,name=records_starts,json=recordsStarts,proto3" json:"records_starts,omitempty"`                   // false: some server has a release before 0.5, and lacks StartDeployment
 	KeptImages          []string               `protobuf:"bytes,721,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`                             // of the apps in the workspace's kept checkpoints
 	Offline             bool                   `protobuf:"varint,650,opt,name=offline,proto3" json:"offline,omitempty"`                                                    // the job's containers must reach nothing outside of their workspace
 	OnlyMarkedValues    bool                   `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`        // see waypoint.deployment.Deployment; also for the project's variables
@@ -2183,6 +2184,13 @@ func (x *Registration) GetUnguardedHosts() []string {
 func (x *Registration) GetNeedsCheckpoint() bool {
 	if x != nil {
 		return x.NeedsCheckpoint
+	}
+	return false
+}
+
+func (x *Registration) GetRecordsStarts() bool {
+	if x != nil {
+		return x.RecordsStarts
 	}
 	return false
 }
@@ -2795,7 +2803,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\n" +
+	"\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2817,7 +2826,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x0fwithheld_config\x18\xc3\x03 \x03(\tR\x0ewithheldConfig\x12\x1d\n" +
 	"\tforbidden\x18\xb0\x04 \x03(\tR\tforbidden\x12(\n" +
 	"\x0funguarded_hosts\x18\xb5\x04 \x03(\tR\x0eunguardedHosts\x12*\n" +
-	"\x10needs_checkpoint\x18\xd0\x05 \x01(\bR\x0fneedsCheckpoint\x12 \n" +
+	"\x10needs_checkpoint\x18\xd0\x05 \x01(\bR\x0fneedsCheckpoint\x12&\n" +
+	"\x0erecords_starts\x18\xa2\a \x01(\bR\rrecordsStarts\x12 \n" +
 	"\vkept_images\x18\xd1\x05 \x03(\tR\n" +
 	"keptImages\x12\x19\n" +
 	"\aoffline\x18\x8a\x05 \x01(\bR\aoffline\x12-\n" +

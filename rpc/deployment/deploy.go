@@ -136,6 +136,24 @@ func entrypointToken(ctx context.Context, deployment *deploymentpb.Deployment, s
 	}
 }
 
+// StartDeployment records that the instances of a deployment are about to start.
+func (s *Service) StartDeployment(
+	ctx context.Context, req *deploymentpb.StartDeploymentRequest,
+) (*deploymentpb.StartDeploymentResponse, error) {
+	if err := checkFinish(ctx, "deployment", req.GetId(), req.GetFence()); err != nil {
+		return nil, err
+	}
+	start := &commandpb.DeploymentStart{
+		Id:           req.GetId(),
+		Fence:        req.GetFence(),
+		WantsWayBack: req.GetWantsWayBack(),
+		CheckpointId: req.GetCheckpointId(),
+		SnapshotId:   call.ID(ctx, 0),
+	}
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_DeploymentStart{DeploymentStart: start})
+	return &deploymentpb.StartDeploymentResponse{}, err
+}
+
 // FinishDeployment records whether the platform started the deployment.
 func (s *Service) FinishDeployment(
 	ctx context.Context, req *deploymentpb.FinishDeploymentRequest,

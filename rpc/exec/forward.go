@@ -8,9 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/commandpb"
 	"waypoint/api/execpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/internal/window"
 	"waypoint/rpc/call"
@@ -88,6 +90,13 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 		return nil, "", err
 	}
 	noteInstance(ctx, row)
+	if d := tx.Deployment(row.GetDeploymentId()); state.HasWayBack(d) {
+		// Otherwise a failure of the deployment would take back what the user writes.
+		reach := &commandpb.Command_DeploymentReach{DeploymentReach: &commandpb.DeploymentReach{Id: d.GetId()}}
+		if _, err := s.cfg.State.Write(ctx, reach); err != nil {
+			return nil, "", err
+		}
+	}
 	row = s.keepAwake(ctx, row)
 	if home := s.home(row); home != row.GetNodeId() {
 		row = proto.CloneOf(row)

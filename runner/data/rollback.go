@@ -60,6 +60,20 @@ func Revert(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID str
 	return driver.Run(ctx, Unframed)
 }
 
+// ReturnVolumes takes the volumes of a deployment that has failed back to the snapshots of its way back. No version of
+// the app may run. Any runner can repeat it.
+func ReturnVolumes(ctx context.Context, j Job, snapshots map[string]string) error {
+	swaps, err := volumes.PlanWayBack(ctx, j.copies(), snapshots)
+	if err != nil {
+		return err
+	}
+	driver := Driver{Items: snapshotItems(swaps), Unlimited: true}
+	for i := range driver.Items {
+		driver.Items[i].InstallStage = Stage{} // The caller is within the stage that has failed.
+	}
+	return driver.Run(ctx, Unframed)
+}
+
 func planRollback(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID string) (Driver, error) {
 	driver := Driver{RunStage: j.Stage, Unlimited: true}
 	snapshots, err := volumes.PlanRollback(ctx, j.copies(), c)

@@ -195,6 +195,8 @@ type Plan struct {
 	PublishesUDP bool
 	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter.
 	HonorsLifetime bool
+	// AnnouncesStart says that Deploy calls DeployRequest.BeforeStart.
+	AnnouncesStart bool
 	// SleepObstacle says why the entrypoint must not stop an idle app on this platform. It is empty if it may.
 	SleepObstacle string
 }
@@ -249,6 +251,25 @@ type DeployRequest struct {
 	Serving    Serving
 	Entrypoint Entrypoint
 	Output     io.Writer
+	// BeforeStart is for platforms with Plan.AnnouncesStart. If it fails, they start no instances. It may be nil.
+	BeforeStart func(context.Context, Start) error
+}
+
+// Start describes the last moment before the instances of a deployment start. The machines have the image, and the
+// versions that cannot run at the same time have stopped.
+type Start struct {
+	// Replaces says that there were such versions.
+	Replaces bool
+	// IsEnclosed says that only the servers and the apps of the workspace can reach the instances.
+	IsEnclosed bool
+}
+
+// Announce calls BeforeStart, unless that is nil.
+func (r *DeployRequest) Announce(ctx context.Context, start Start) error {
+	if r.BeforeStart == nil {
+		return nil
+	}
+	return r.BeforeStart(ctx, start)
 }
 
 // Sibling is another app that the project file deploys. If the file gives two apps the same volume or directory,

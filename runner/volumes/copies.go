@@ -345,15 +345,23 @@ func (c *Copies) Move(ctx context.Context, volumeIDs []string, writer string) er
 	return nil
 }
 
-// Snapshot implements plugin.Copies. It leaves out the volumes that the job has in a checkpoint.
+// Snapshot implements plugin.Copies. It takes none of a volume that the job has in a checkpoint, or in the way back of
+// this version.
 func (c *Copies) Snapshot(ctx context.Context, volumeIDs []string, app string, version uint64) error {
-	isOfJob := func(s *copiespb.Snapshot) bool { return s.GetOfCheckpoint() && s.GetJobId() == c.Fence.GetJobId() }
 	for _, id := range volumeIDs {
-		answer, err := c.API.Get(ctx, &copiespb.GetRequest{Id: id})
-		if err == nil && slices.ContainsFunc(answer.GetVolume().GetSnapshots(), isOfJob) {
+		snapshot := &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: app, Version: version}
+		answer, _ := c.API.Get(ctx, &copiespb.GetRequest{Id: id}) // Without an answer, the volume gets another snapshot.
+		isTaken := false
+		for _, s := range answer.GetVolume().GetSnapshots() {
+			isOfVersion := s.GetApp() == app && s.GetVersion() == version
+			if s.GetJobId() == c.Fence.GetJobId() && (s.GetOfCheckpoint() || isOfVersion) {
+				snapshot.Id = s.GetId()
+				isTaken = s.GetRound() != nil
+			}
+		}
+		if isTaken {
 			continue
 		}
-		snapshot := &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: app, Version: version}
 		if _, err := c.takeSnapshot(ctx, id, snapshot, snapshotLimit); err != nil {
 			return err
 		}

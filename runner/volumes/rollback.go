@@ -100,6 +100,24 @@ func PlanRollback(ctx context.Context, c *Copies, checkpoint *checkpointpb.Check
 	return plan, nil
 }
 
+// PlanWayBack is like PlanRollback, for the IDs of snapshots by those of their volumes.
+func PlanWayBack(ctx context.Context, c *Copies, snapshots map[string]string) ([]Rollback, error) {
+	all, err := c.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var plan []Rollback
+	for _, v := range all {
+		if id := snapshots[v.GetId()]; hasSnapshot(v, id) {
+			plan = append(plan, Rollback{Copies: c, Volume: v, SnapshotID: id})
+		}
+	}
+	if len(plan) < len(snapshots) {
+		return nil, errs.New(errs.NotFound, "the machines no longer have the earlier files")
+	}
+	return plan, nil
+}
+
 // PlanNewer is like PlanRollback, for the volumes that are newer than a checkpoint. They go back to their first files, so
 // that no later update finds what a failed one has left.
 func PlanNewer(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) (plan []Rollback, _ error) {

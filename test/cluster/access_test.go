@@ -148,6 +148,7 @@ var admitted = map[string]string{
 	"waypoint.deployment.DeploymentService/ListBuilds":        "user job",
 	"waypoint.deployment.DeploymentService/GetArtifact":       "user job",
 	"waypoint.deployment.DeploymentService/CreateDeployment":  "user job",
+	"waypoint.deployment.DeploymentService/StartDeployment":   "job",
 	"waypoint.deployment.DeploymentService/FinishDeployment":  "user job",
 	"waypoint.deployment.DeploymentService/DestroyDeployment": "user job",
 	"waypoint.deployment.DeploymentService/GetDeployment":     "user job",

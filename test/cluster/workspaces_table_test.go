@@ -89,6 +89,7 @@ var confinements = []struct {
 	{"DeploymentService/FinishBuild", refuses, `$FENCE id:"$BUILD" error:"x"`},
 	{"DeploymentService/CreateDeployment", refuses, `$FENCE $APP plugin:"noop" artifact_id:"$ARTIFACT"`},
 	{"DeploymentService/CreateDeployment", refuses, `$FENCE app{project:"shop" app:"web" workspace:"pr-7"} plugin:"noop" artifact_id:"$ARTIFACT"`},
+	{"DeploymentService/StartDeployment", refuses, `$FENCE id:"$DEPLOYMENT"`},
 	{"DeploymentService/FinishDeployment", refuses, `$FENCE id:"$DEPLOYMENT"`},
 	{"DeploymentService/CreateRelease", refuses, `$FENCE $APP plugin:"noop" deployment_id:"$DEPLOYMENT"`},
 	{"DeploymentService/FinishRelease", refuses, `$FENCE id:"$RELEASE"`},

@@ -50,6 +50,8 @@ type attempt struct {
 	isCanceled bool
 	// defersCancel is true while the attempt does something that it must see through.
 	defersCancel bool
+	// needsCheckpoint is true in an "up" that is not atomic, and whose workspace has data.
+	needsCheckpoint bool
 }
 
 func newAttempt(m *machine, job *jobpb.Job) *attempt {

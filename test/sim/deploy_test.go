@@ -1,13 +1,16 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 
+	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 )
 
@@ -22,10 +25,7 @@ func up(a *attempt) {
 		atomically(a, func() { deploy(a) })
 		a.reach("an atomic update")
 	} else {
-		hasData := len(a.site.volumes())+len(a.site.databases()) > 0
-		if hasData && a.spec.GetImport() == nil {
-			_ = try(func() { takeCheckpoint(a) }) // The job goes on without one.
-		}
+		a.needsCheckpoint = len(a.site.volumes())+len(a.site.databases()) > 0 && a.spec.GetImport() == nil
 		ensureDatabase(a)
 		deploy(a)
 	}
@@ -52,7 +52,12 @@ func deploy(a *attempt) {
 		})
 	}
 	previous := a.site.serving()
-	a.call(&commandpb.DeploymentCreate{Deployment: d})
+	create := &commandpb.DeploymentCreate{Deployment: d}
+	if a.needsCheckpoint { // Only a deployment with the entrypoint gets a way back.
+		d.Entrypoint = true
+		create.Token = &authpb.Token{Id: ids.New()}
+	}
+	a.call(create)
 	err := try(func() {
 		startVersion(a, d)
 		a.call(&commandpb.DeploymentFinish{Id: d.GetId(), Fence: a.fence})
@@ -62,21 +67,37 @@ func deploy(a *attempt) {
 	if err == nil {
 		return
 	}
+	mayStart := returnFiles(a, d.GetId())
 	destroyDeployment(a, d)
-	if previous != nil && !a.site.isHeld {
+	if previous != nil && !a.site.isHeld && mayStart {
 		start(a, previous)
 	}
 	check(err)
 }
 
-// startVersion stops the app, and starts a new version. That migrates the data in an atomic update, and may fail then.
+// startVersion stops the app, and starts a new version. That migrates the data in an "up", and may fail then.
 func startVersion(a *attempt, d *deploymentpb.Deployment) {
+	replaces := len(a.site.running) > 0
 	stopApps(a)
-	isOfJob := func(s *copiespb.Snapshot) bool { return s.GetOfCheckpoint() && s.GetJobId() == a.job.GetId() }
+	if a.needsCheckpoint {
+		announce := &commandpb.DeploymentStart{Id: d.GetId(), Fence: a.fence, WantsWayBack: replaces, SnapshotId: ids.New()}
+		_ = try(func() { announce.CheckpointId = takeCheckpointOnce(a, false).GetId() }) // The job goes on without one.
+		a.call(announce)
+	}
 	for _, id := range d.GetStorage().GetMountedCopies() {
-		if !slices.ContainsFunc(a.tx.Copies(id).GetSnapshots(), isOfJob) {
-			takeSnapshot(a, id, &copiespb.Snapshot{Id: ids.New(), Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: app})
+		snapshot := &copiespb.Snapshot{Id: ids.New(), Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: app}
+		for _, s := range a.tx.Copies(id).GetSnapshots() {
+			isOfVersion := s.GetVersion() == a.tx.Deployment(d.GetId()).GetSequence()
+			if s.GetJobId() == a.job.GetId() && (s.GetOfCheckpoint() || isOfVersion) {
+				snapshot = s
+			}
 		}
+		if snapshot.GetRound() == nil {
+			takeSnapshot(a, id, snapshot)
+		}
+	}
+	if a.needsCheckpoint && a.faults.areOn && a.chance(0.4) {
+		damageFiles(a, d)
 	}
 	start(a, d)
 	if !a.spec.GetAtomic() {
@@ -98,6 +119,39 @@ func startVersion(a *attempt, d *deploymentpb.Deployment) {
 func start(a *attempt, d *deploymentpb.Deployment) {
 	a.work("start deployment " + d.GetId())
 	a.site.running = append(without(a.site.running, d), d)
+	for _, other := range a.site.deployments() {
+		if state.HasWayBack(other) { // The model has no instances, whose readiness has the same effect.
+			check(a.send(a.name, commandpb.NodeTokenID(a.host.name), &commandpb.DeploymentReach{Id: other.GetId()}))
+		}
+	}
+}
+
+// damageFiles runs a new version that writes to all volumes, and never becomes ready.
+func damageFiles(a *attempt, d *deploymentpb.Deployment) {
+	a.site.running = append(a.site.running, d)
+	for _, name := range a.shape.volumes {
+		a.work("damage " + name)
+		a.site.write(name, a.storage.newWrite())
+	}
+	fail("the new version does not become ready")
+}
+
+// returnFiles takes the way back of a failed deployment, and reports whether the earlier version may start. It gives up
+// no write, so checkAcknowledged finds any that it drops.
+func returnFiles(a *attempt, id string) (mayStart bool) {
+	way := a.tx.Deployment(id).GetWayBack()
+	err := try(func() {
+		if !state.HasWayBack(a.tx.Deployment(id)) {
+			fail("the files stay")
+		}
+		a.work("stop the failed version")
+		a.site.running = without(a.site.running, a.tx.Deployment(id))
+		for _, volumeID := range slices.Sorted(maps.Keys(way.GetSnapshots())) {
+			returnVolume(a, a.tx.Copies(volumeID), way.GetSnapshots()[volumeID])
+		}
+		a.reach("the return of a failed deployment's files")
+	})
+	return err == nil || len(way.GetSnapshots()) < 2 || !a.tx.Deployment(id).GetWayBack().GetBegun()
 }
 
 func without(list []*deploymentpb.Deployment, d *deploymentpb.Deployment) []*deploymentpb.Deployment {
@@ -140,6 +194,9 @@ func pruneDeployments(a *attempt) {
 // undoLostJob destroys what a job with a lost runner has begun, and starts the serving deployment again.
 func undoLostJob(a *attempt) {
 	for _, id := range a.spec.GetLost().GetDeploymentIds() {
+		if !returnFiles(a, id) {
+			fail("only some volumes may have returned")
+		}
 		if d := a.tx.Deployment(id); d != nil {
 			destroyDeployment(a, d)
 		}

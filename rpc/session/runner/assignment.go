@@ -109,6 +109,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		RecordsVolumes:   nodeVersion >= 3,
 		RecordsVolumeIds: nodeVersion >= 5,
 		RecordsDefaults:  nodeVersion >= 6,
+		RecordsStarts:    nodeVersion >= 7,
 		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
 		Allowances:       tx.AllowancesIn(name, workspace),

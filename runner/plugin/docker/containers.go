@@ -120,7 +120,9 @@ func deployContainers(
 	if l.hostNetwork {
 		deployed.OwnPorts = l.otherPorts
 	}
-	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
+	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output, func(replaces bool) error {
+		return req.Announce(ctx, plugin.Start{Replaces: replaces})
+	})
 	return deployed, err
 }
 
@@ -235,9 +237,9 @@ func createContainers(
 }
 
 // runContainers starts the stopped containers of the deployment with these labels. It first stops the app's versions
-// that cannot run at the same time, and reports whether there were any.
+// that cannot run at the same time, and reports whether there were any. BeforeStart is called between these steps.
 func runContainers(
-	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer,
+	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, beforeStart func(replaces bool) error,
 ) (replaced bool, err error) {
 	list, err := e.Containers(ctx, map[string]string{engine.LabelDeployment: labels[engine.LabelDeployment]})
 	if err != nil {
@@ -248,8 +250,11 @@ func runContainers(
 		return false, nil
 	}
 	labels = exclusiveLabels(labels, engine.MountsOf(list[0]))
-	replaced, err = replaceRivals(ctx, e, labels, output, func() error {
+	replaced, err = replaceRivals(ctx, e, labels, output, func(replaces bool) error {
 		if err := checkPort(labels[labelExclusive]); err != nil {
+			return err
+		}
+		if err := beforeStart(replaces); err != nil {
 			return err
 		}
 		if err := (relay{e, labels[engine.LabelDeployment]}).withContainer(ctx, e.StartContainers); err != nil {
@@ -267,7 +272,7 @@ func runContainers(
 }
 
 func (s containerSet) start(ctx context.Context, output io.Writer) error {
-	_, err := runContainers(ctx, s.engine, s.list[0].Labels, output)
+	_, err := runContainers(ctx, s.engine, s.list[0].Labels, output, func(bool) error { return nil })
 	return err
 }
 

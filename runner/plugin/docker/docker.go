@@ -164,6 +164,7 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	plan.Demands = body.Demands(req.App)
 	plan.PublishesUDP = true
 	plan.HonorsLifetime = true
+	plan.AnnouncesStart = true
 	return plan, nil
 }
 
@@ -276,7 +277,7 @@ func (Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
 		}
 		if s, isService := found.(service); isService && !req.Undo && s.Replicas() == 0 {
 			// A rollback starts another version on the data, just as a deployment does.
-			_, err := s.run(ctx, req.Output, s.snapshot)
+			_, err := s.run(ctx, req.Output, func(bool) error { return s.snapshot(ctx) })
 			return err
 		}
 		return found.start(ctx, req.Output)

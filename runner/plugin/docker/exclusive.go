@@ -21,9 +21,9 @@ type rival struct {
 }
 
 // replaceRivals stops the app's other deployments that cannot run beside the deployment with these labels, and then
-// calls start. It reports whether it has stopped any. If start fails, the stopped deployments are started again.
+// calls start. It tells start and its caller whether it has stopped any. If start fails, the stopped deployments are started again.
 func replaceRivals(
-	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, start func() error,
+	ctx context.Context, e *engine.Engine, labels map[string]string, output io.Writer, start func(replaces bool) error,
 ) (replaced bool, err error) {
 	rivals, err := excludedRivals(ctx, e, labels, output)
 	if err != nil {
@@ -31,7 +31,7 @@ func replaceRivals(
 	}
 	err = engine.Each(rivals, func(r rival) error { return r.stop(ctx) })
 	if err == nil {
-		err = start()
+		err = start(len(rivals) > 0)
 	}
 	if err != nil {
 		uncanceled := context.WithoutCancel(ctx)

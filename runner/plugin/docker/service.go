@@ -94,7 +94,13 @@ func deployService(
 	if err := s.prepareMachine(ctx, req, image); err != nil {
 		return false, err
 	}
-	return s.run(ctx, req.Output, s.snapshot)
+	isEnclosed := len(body.Networks) == 0 && !body.ProjectNetwork && len(udpClaims(req.Ports)) == 0
+	return s.run(ctx, req.Output, func(replaces bool) error {
+		if err := req.Announce(ctx, plugin.Start{Replaces: replaces, IsEnclosed: isEnclosed}); err != nil {
+			return err
+		}
+		return s.snapshot(ctx)
+	})
 }
 
 // createService creates a service after all that it needs: its networks, the labels of machines, and a relay.
@@ -136,7 +142,7 @@ func createService(
 // run gives the service as many instances as its label says. It first stops the app's versions that cannot run at the
 // same time, and reports whether there were any. Unless beforeStart is nil, it is called between these steps.
 func (s service) run(
-	ctx context.Context, output io.Writer, beforeStart func(context.Context) error,
+	ctx context.Context, output io.Writer, beforeStart func(replaces bool) error,
 ) (replaced bool, err error) {
 	replicas, err := strconv.Atoi(s.Spec.Labels[engine.LabelReplicas])
 	if err != nil {
@@ -159,9 +165,9 @@ func (s service) run(
 		return false, err
 	}
 	labels := exclusiveLabels(s.Spec.Labels, s.Mounts())
-	replaced, err = replaceRivals(ctx, s.Engine, labels, output, func() error {
+	replaced, err = replaceRivals(ctx, s.Engine, labels, output, func(replaces bool) error {
 		if beforeStart != nil {
-			if err := beforeStart(ctx); err != nil {
+			if err := beforeStart(replaces); err != nil {
 				return err
 			}
 		}
