@@ -11,6 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/data"
 	"waypoint/runner/job"
+	"waypoint/runner/projectfile"
 )
 
 // This file leads an atomic update to its commit, and atomic_revert.go leads it back.
@@ -21,8 +22,10 @@ type atomicUpdate struct {
 	checkpoint *checkpointpb.Checkpoint // nil until it is taken
 	wasUnready map[string]bool          // the IDs of the deployments that were not ready before the update
 	before     baseline                 // what has worked before the update
-	started    sync.Map                 // has the IDs of the deployments that run again
+	started    sync.Map                 // has the times at which deployments were started, by their IDs
 	retired    sync.Map                 // has the IDs of the deployments that must stay stopped although they serve
+	excused    sync.Map                 // has the IDs of the deployments that may wait for the end of the hold
+	project    *projectfile.Project     // nil unless the update deploys from a project
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
 	interrupt context.CancelCauseFunc
 
@@ -71,7 +74,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	}
 	o.attempt.setUpdate(nil)
 	if err == nil {
-		return errors.Join(u.unwell, u.runPostponed(ctx))
+		return errors.Join(u.unwell, awaitExcused(ctx, o, u), u.runPostponed(ctx))
 	}
 	if cause := context.Cause(changeCtx); cause != nil {
 		o.attempt.stop(cause)

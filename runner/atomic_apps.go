@@ -11,8 +11,11 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/task"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
 )
 
 // This file stops and starts the apps of a held workspace. It needs no project file.
@@ -70,17 +73,50 @@ func (u *atomicUpdate) shouldRun(d *deploymentpb.Deployment) bool {
 	return !isRetired && !d.IsOver()
 }
 
-// stopApps stops all deployments of the workspace, each before those that it uses.
+// together calls a function for all deployments of a list at the same time. The call for one begins when those for the
+// earlier ones that it follows have returned. Its error does not keep back the others.
+func together(list []*deploymentpb.Deployment, follows func(d, earlier *deploymentpb.Deployment) bool, call func(int) error) error {
+	failures := make([]error, len(list))
+	returned := make([]chan struct{}, len(list))
+	var calls task.WaitGroup
+	for i, d := range list {
+		returned[i] = make(chan struct{})
+		calls.Go(func() {
+			defer close(returned[i])
+			for j, earlier := range list[:i] {
+				if follows(d, earlier) {
+					<-returned[j]
+				}
+			}
+			failures[i] = task.Protect(func() error { return call(i) })
+		})
+	}
+	calls.Wait()
+	return errors.Join(failures...)
+}
+
+func uses(d, other *deploymentpb.Deployment) bool {
+	return slices.Contains(d.GetUses(), other.GetApp().GetApp())
+}
+
+// stopApps stops all deployments of the workspace together, but each before those that it uses.
 func stopApps(ctx context.Context, o *operation) (string, error) {
 	list, err := o.listDeployments(ctx, o.AppRef(""))
 	if err != nil {
 		return "", err
 	}
-	for _, row := range slices.Backward(inStartOrder(list)) {
-		d := o.deployment(row)
+	list = inStartOrder(list)
+	slices.Reverse(list)
+	isUsedBy := func(d, other *deploymentpb.Deployment) bool { return uses(other, d) }
+	err = together(list, isUsedBy, func(i int) error {
+		d := o.deployment(list[i])
 		if err := stopHeld(ctx, d); err != nil && !d.lostWithSwarm(ctx, err) {
-			return "", fmt.Errorf("v%d of %s: %w", row.GetSequence(), row.GetApp().GetApp(), err)
+			return fmt.Errorf("v%d of %s: %w", d.row.GetSequence(), d.row.GetApp().GetApp(), err)
 		}
+		return nil
+	})
+	if err != nil {
+		return "", err
 	}
 	return "no app runs", awaitDisconnected(ctx, o, list)
 }
@@ -123,7 +159,8 @@ func resumeApps(ctx context.Context, o *operation) error {
 	return resumeInOrder(ctx, o, serving)
 }
 
-// resumeUsed starts the stopped apps that an app uses, directly or not, and that its start group does not have.
+// resumeUsed starts the stopped apps that an app uses, directly or not, and waits for them. It leaves those of its
+// start group to that group, unless the app gets no second chance and the job only resumes them.
 func resumeUsed(ctx context.Context, p appPipeline) error {
 	if p.attempt.update == nil {
 		return nil
@@ -132,8 +169,11 @@ func resumeUsed(ctx context.Context, p appPipeline) error {
 	if err != nil {
 		return err
 	}
-	isInGroup := func(d *deploymentpb.Deployment) bool { return p.member.group.members[d.GetApp().GetApp()] != nil }
-	others := slices.DeleteFunc(serving, isInGroup)
+	startsByItself := func(d *deploymentpb.Deployment) bool {
+		name := d.GetApp().GetApp()
+		return p.member.group.members[name] != nil && !(p.onlyResumes(name) && needsUsedAtOnce(p.app))
+	}
+	others := slices.DeleteFunc(serving, startsByItself)
 	names := p.project.Uses(p.app)
 	for _, d := range slices.Backward(others) {
 		if slices.Contains(names, d.GetApp().GetApp()) {
@@ -141,33 +181,69 @@ func resumeUsed(ctx context.Context, p appPipeline) error {
 		}
 	}
 	used := ofApps(others, names)
+	if len(used) == 0 {
+		return nil
+	}
+	p.member.endTurn()
+	defer p.member.takeTurn()
 	if err := resumeInOrder(ctx, p.operation, used); err != nil {
 		return err
 	}
 	return awaitRunning(ctx, p.operation, used)
 }
 
-// resumeInOrder starts deployments, each when those are ready that it waits for. It goes on after a failure.
+// needsUsedAtOnce reports whether an app fails for good if an app that it uses is still starting.
+func needsUsedAtOnce(app *projectfile.App) bool {
+	var body docker.Body
+	isRestarted := app.Deploy.Use.Decode(&body, nil) == nil && body.Restart != "never"
+	return app.Task || len(app.BeforeRelease) > 0 || !isRestarted
+}
+
+// resumeInOrder starts deployments together, but each after those that it uses, and when those are ready that it waits
+// for. The list is in start order. It goes on after a failure.
 func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
 	u := o.attempt.update
-	var failures []error
-	for i, d := range list {
+	return together(list, uses, func(i int) error {
+		d := list[i]
 		if u.hasMade(d) || !u.shouldRun(d) {
-			continue
+			return nil
 		}
-		if _, runs := u.started.LoadOrStore(d.GetId(), true); runs {
-			continue
+		if _, runs := u.started.LoadOrStore(d.GetId(), time.Now()); runs {
+			return nil
 		}
-		err := o.Stage("start", d.GetApp().GetApp(), func() (string, error) {
-			if err := awaitRunning(ctx, o, ofApps(list[:i], d.GetSleepSpec().GetAfter())); err != nil {
-				o.Printf("Warning: %v\n", err)
+		own := *o
+		if len(list) > 1 {
+			labeled, flush := o.Labeled(d.GetApp().GetApp() + " | ")
+			defer flush()
+			own.Job = labeled
+		}
+		err := own.Stage("start", d.GetApp().GetApp(), func() (string, error) {
+			if err := awaitRunning(ctx, &own, ofApps(list[:i], d.GetSleepSpec().GetAfter())); err != nil {
+				own.Printf("Warning: %v\n", err)
 			}
-			return describeDeployment(d), o.deployment(d).undoStop(ctx)
+			defer u.noteStart(d)
+			return describeDeployment(d), own.deployment(d).undoStop(ctx)
 		})
-		// An app of which the platform has nothing left will never start, so a revert must not wait for it.
-		if !errs.Is(err, errs.NotFound) {
-			failures = append(failures, err)
+		if errs.Is(err, errs.NotFound) {
+			return nil // An app of which the platform has nothing left will never start, so a revert must not wait for it.
+		}
+		return err
+	})
+}
+
+// noteStart records that the platform has started a deployment. The update may be nil.
+func (u *atomicUpdate) noteStart(d *deploymentpb.Deployment) {
+	if u != nil {
+		u.started.Store(d.GetId(), time.Now())
+	}
+}
+
+// startOf returns when the update has started a deployment. If it has not, or if the update is nil, the time is now.
+func (u *atomicUpdate) startOf(d *deploymentpb.Deployment) time.Time {
+	if u != nil {
+		if at, runs := u.started.Load(d.GetId()); runs {
+			return at.(time.Time)
 		}
 	}
-	return errors.Join(failures...)
+	return time.Now()
 }

@@ -134,7 +134,7 @@ func awaitEarlierVersions(ctx context.Context, o *operation) (message string, _ 
 	var names []string
 	var failure error
 	for _, d := range serving {
-		if !unready[d.GetId()] || !u.shouldRun(d) {
+		if !unready[d.GetId()] || !u.shouldRun(d) || u.excuses(d) {
 			continue
 		}
 		names = append(names, d.GetApp().GetApp())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,9 +39,13 @@ type journal struct {
 	onStart map[string]func(context.Context) error // by version; each is called once
 	// onCommit takes the place of the call that commits, unless it is nil.
 	onCommit func(send func() error) error
+	// beforeChange is called without the lock before a version starts or stops. It may be nil.
+	beforeChange atomic.Pointer[func(version string, runs bool)]
 	// hasUpload makes the next call that begins an update meet an upload.
 	hasUpload atomic.Bool
 	crashing  map[string]bool // the versions whose instances do not become ready
+	needsURL  map[string]bool // the versions whose instances do not become ready during a hold
+	output    string          // what those instances print
 	cut       *cut            // nil unless a step is to fail
 }
 
@@ -65,7 +70,7 @@ func (c journalConn) Invoke(ctx context.Context, method string, args, reply any,
 }
 
 // newJournal deploys a project with the setting atomic, in which "web" and "worker" depend on "db".
-func newJournal(t *testing.T, lease time.Duration) *journal {
+func newJournal(t *testing.T, lease time.Duration, options ...func(*runner.Config)) *journal {
 	j := &journal{fixture: newFixture(t, lease, 1), runs: map[string]bool{}, changed: "web worker"}
 	j.plan = plugin.Plan{Instances: 1}
 	j.onStart = map[string]func(context.Context) error{}
@@ -77,6 +82,9 @@ func newJournal(t *testing.T, lease time.Duration) *journal {
 		c.Plugins.Platforms["test"] = j
 		c.Client = journalConn{j.conn, j}
 		c.SetMinHealthyTime(time.Nanosecond)
+		for _, option := range options {
+			option(c)
+		}
 	})
 	j.update(jobpb.State_STATE_SUCCEEDED, "+db1 +worker1 +web1")
 	return j
@@ -114,11 +122,25 @@ func (j *journal) update(end jobpb.State, want string) *jobpb.Job {
 	wait.For(j.T, timeout, "the end of the hold", func() bool { return j.held() == nil })
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if got := strings.Join(j.events, " "); got != want {
+	if got := strings.Join(j.events, " "); inSteps(got) != inSteps(want) {
 		j.Fatalf("the events are\n%s, want\n%s; %s", got, want, job.GetError())
 	}
 	j.events = nil
 	return job
+}
+
+// inSteps sorts the events that happen together: those of one kind in a row, between those of the database.
+func inSteps(events string) string {
+	list := strings.Fields(events)
+	for from := 0; from < len(list); {
+		to := from + 1
+		for to < len(list) && list[to][0] == list[from][0] && !strings.Contains(list[from]+list[to], "db") {
+			to++
+		}
+		slices.Sort(list[from:to])
+		from = to
+	}
+	return strings.Join(list, " ")
 }
 
 // versionName returns a name such as "web1", or "staging/web1" outside of the default workspace.
@@ -128,6 +150,9 @@ func versionName(app *apppb.Ref, sequence uint64) string {
 
 func (j *journal) set(ctx context.Context, app plugin.App, sequence uint64, runs bool) error {
 	version := versionName(&apppb.Ref{App: app.Name, Workspace: app.Workspace}, sequence)
+	if before := j.beforeChange.Load(); before != nil {
+		(*before)(version, runs)
+	}
 	return j.step(fmt.Sprint(version, " runs: ", runs), func() error { return j.note(ctx, version, runs) })
 }
 
@@ -156,6 +181,9 @@ func (j *journal) Status(_ context.Context, d *plugin.Deployment) ([]plugin.Inst
 	version := versionName(&apppb.Ref{App: d.App.Name, Workspace: d.App.Workspace}, d.Sequence)
 	if !j.runs[version] || j.crashing[version] {
 		return nil, nil
+	}
+	if j.needsURL[version] && j.held() != nil {
+		return []plugin.InstanceStatus{{Name: "1", State: plugin.InstanceStarting, Output: j.output}}, nil
 	}
 	return []plugin.InstanceStatus{{Name: "1", State: plugin.InstanceReady}}, nil
 }

@@ -149,12 +149,50 @@ func stillUnchanged(ctx context.Context, s *deployStage, record *deploymentpb.Ar
 	return same
 }
 
-// resumeUnchanged starts the deployment of an app that an atomic update has stopped and does not change.
+// withUnchanged adds the other serving apps to those that an update of images deploys, if the project lets apps start
+// together. Each then starts as early as its dependencies allow.
+func withUnchanged(ctx context.Context, p *pipeline, changed []*projectfile.App) ([]*projectfile.App, error) {
+	if !p.project.Parallel {
+		return changed, nil
+	}
+	serving, err := servingDeployments(ctx, p.operation)
+	var all []*projectfile.App
+	for _, app := range p.project.Apps {
+		same := ofApps(serving, []string{app.Name})
+		switch {
+		case slices.Contains(changed, app):
+			all = append(all, app)
+		case len(same) > 0 && !app.Task:
+			p.prepared[app.Name] = &preparation{same: same[0]}
+			all = append(all, app)
+		}
+	}
+	return all, err
+}
+
+// onlyResumes reports whether withUnchanged has added an app.
+func (p *pipeline) onlyResumes(app string) bool {
+	return p.replay != nil && p.prepared[app] != nil && p.prepared[app].same != nil
+}
+
+// resumeUnchanged starts the deployment of an app that an atomic update has stopped and does not change. The app may
+// need any other one, so its time does not end while these make progress.
 func resumeUnchanged(ctx context.Context, o *operation, d *deploymentpb.Deployment) error {
+	o.member.endTurn() // The deployment has its volumes and networks already.
 	only := []*deploymentpb.Deployment{d}
 	if err := resumeInOrder(ctx, o, only); err != nil {
 		return err
 	}
 	o.member.noteStarted()
-	return awaitRunning(ctx, o, only)
+	for {
+		before, _ := o.member.others()
+		err := awaitRunning(ctx, o, only)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		o.member.setStarting(false) // Apps that are all late must not excuse each other for ever.
+		if progress, othersAreStarting := o.member.others(); progress == before && !othersAreStarting {
+			return err
+		}
+	}
 }

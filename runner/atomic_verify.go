@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/internal/clock"
 	"waypoint/internal/task"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
@@ -21,8 +22,10 @@ import (
 // This file finds out whether the apps of a held workspace, or those of a rehearsal, work.
 
 const (
-	// minHealthyTime is how long all apps must stay ready before a commit. A worker counts as ready without any check.
+	// minHealthyTime is how long the changed apps must have run before a commit. A worker counts as ready without any check.
 	minHealthyTime = 10 * time.Second
+	// minReadyTime is how long all apps must stay ready in any case, also if their start has used up minHealthyTime.
+	minReadyTime = 2 * time.Second
 	// healthyDeadline is how long apps that have been ready may take for that.
 	healthyDeadline = time.Minute
 )
@@ -33,6 +36,8 @@ type vitals struct {
 	instances []instance
 	// crashes has counters that rise when an instance ends by itself. Their keys are unique in the workspace.
 	crashes map[string]int
+	// hasRestarted says that an instance has ever exited, or has started its command again.
+	hasRestarted bool
 }
 
 func readVitals(ctx context.Context, o *operation, id string) (vitals, error) {
@@ -51,6 +56,7 @@ func readVitals(ctx context.Context, o *operation, id string) (vitals, error) {
 		for _, i := range rows {
 			// A restart for a new configuration, such as the new address of a backend, begins a new counter.
 			v.crashes[i.GetId()+string(i.GetChildConfig())] = int(i.GetChildStarts())
+			v.hasRestarted = v.hasRestarted || i.GetChildStarts() > 1
 			wasToEnd := i.GetAskedToEnd() || (row.MayEnd() && i.HasSucceeded())
 			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !wasToEnd {
 				v.crashes[id]++
@@ -68,6 +74,7 @@ func readVitals(ctx context.Context, o *operation, id string) (vitals, error) {
 	default:
 		return vitals{isReady: true}, nil
 	}
+	v.hasRestarted = v.hasRestarted || v.crashes[id] > 0
 	v.isReady = countReady(v.instances) >= int(row.GetInstances())
 	return v, err
 }
@@ -86,22 +93,25 @@ func findUnready(ctx context.Context, o *operation) (map[string]bool, error) {
 	return unready, err
 }
 
-// expectedReady leaves out the deployments that stay stopped, and those that were broken before the update. In a
-// rehearsal, the update is nil.
+// expectedReady leaves out the deployments that stay stopped, and those that were broken before the update, and those
+// that may wait for its end. In a rehearsal, the update is nil.
 func (u *atomicUpdate) expectedReady(list []*deploymentpb.Deployment) []*deploymentpb.Deployment {
 	if u == nil {
 		return slices.DeleteFunc(slices.Clone(list), (*deploymentpb.Deployment).IsOver)
 	}
-	isExcused := func(d *deploymentpb.Deployment) bool { return !u.shouldRun(d) || u.wasUnready[d.GetId()] }
+	isExcused := func(d *deploymentpb.Deployment) bool {
+		return !u.shouldRun(d) || u.wasUnready[d.GetId()] || u.excuses(d)
+	}
 	return slices.DeleteFunc(slices.Clone(list), isExcused)
 }
 
-// awaitRunning waits until deployments that have been started are ready.
+// awaitRunning waits until deployments that have been started are ready, or are found to wait for the hold.
 func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
 	for _, d := range o.attempt.update.expectedReady(list) {
+		waiter := &urlWaiter{deployment: o.deployment(d)}
 		isReady := func() bool {
 			v, err := readVitals(ctx, o, d.GetId())
-			return err == nil && v.isReady
+			return err == nil && (v.isReady || waiter.excuse(ctx, v))
 		}
 		if !job.WaitUntil(ctx, o.deployment(d).startLimit(), isReady, job.Every(readyPoll)) {
 			return cmp.Or(context.Cause(ctx), errUnwell(d, "has not become ready"))
@@ -110,7 +120,25 @@ func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deploy
 	return nil
 }
 
-// verifyApps waits until all apps have been ready for minHealthyTime. It fails as soon as an instance crashes.
+// healthySince returns when the last of the changed apps has started. In a restore, all apps have other data. If that time
+// is not known, as after a crash or in a rehearsal, it is now.
+func healthySince(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) (since time.Time) {
+	u := o.attempt.update
+	for _, d := range u.expectedReady(serving) {
+		if u != nil && !u.hasMade(d) && !o.Spec.RollsBackData() {
+			continue
+		}
+		v, err := readVitals(ctx, o, d.GetId())
+		if err != nil || (u != nil && u.hasMade(d) && v.hasRestarted) {
+			return time.Now()
+		}
+		since = clock.Later(since, u.startOf(d))
+	}
+	return cmp.Or(since, time.Now())
+}
+
+// verifyApps waits until the changed apps have run for minHealthyTime, and all apps have stayed ready for minReadyTime.
+// An app that is not ready meanwhile begins the longer time anew. It fails as soon as an instance crashes.
 func verifyApps(ctx context.Context, o *operation) (string, error) {
 	serving, err := servingDeployments(ctx, o)
 	if err != nil {
@@ -120,8 +148,8 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 		return "", err
 	}
 	wanted := cmp.Or(o.config.minHealthyTime, minHealthyTime)
-	readySince := time.Now()
-	deadline := readySince.Add(healthyDeadline)
+	end := clock.Later(healthySince(ctx, o, serving).Add(wanted), time.Now().Add(min(wanted, minReadyTime)))
+	deadline := time.Now().Add(healthyDeadline)
 	crashes := map[string]int{}
 	for {
 		for _, d := range o.attempt.update.expectedReady(serving) {
@@ -135,11 +163,11 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 			case time.Now().After(deadline):
 				return "", cmp.Or(err, errUnwell(d, "has not stayed ready"))
 			default:
-				readySince = time.Now()
+				end = time.Now().Add(wanted)
 			}
 		}
-		if time.Since(readySince) >= wanted {
-			return fmt.Sprintf("the apps have stayed ready for %s", wanted), nil
+		if time.Now().After(end) {
+			return fmt.Sprintf("the apps are ready, and the changed ones have run for %s", wanted), nil
 		}
 		if task.Sleep(ctx, readyPoll) != nil {
 			return "", context.Cause(ctx)

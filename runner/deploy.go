@@ -285,6 +285,7 @@ func (s *deployStage) startInstances(
 		return "", err
 	}
 	s.member.noteStarted()
+	s.attempt.update.noteStart(d)
 	s.storeRecipe(ctx, platform, req, d) // The instances start meanwhile.
 	s.replaced = deployed.Replaced
 	if s.replaced {

@@ -13,3 +13,9 @@ func (p *Project) SetAge(age time.Duration) { p.loaded = time.Now().Add(-age) }
 
 // SetMinHealthyTime shortens the wait before the commit of an atomic update.
 func (c *Config) SetMinHealthyTime(d time.Duration) { c.minHealthyTime = d }
+
+// SetURLGrace shortens the time after which an atomic update asks whether an app waits for its end.
+func (c *Config) SetURLGrace(d time.Duration) { c.urlGrace = d }
+
+// NamesHost reports whether a text has a whole host.
+func NamesHost(text, host string) bool { return namesHost([]string{text}, host) }

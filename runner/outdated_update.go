@@ -222,6 +222,10 @@ func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 		maps.Copy(prepared, p.prepared)
 	}
 	p.prepared = prepared
+	apps, err := withUnchanged(ctx, p, apps)
+	if err != nil {
+		return err
+	}
 	return atomically(ctx, p.operation, func(ctx context.Context) error {
 		// The builds are noted first, since one of them may take the runner's machine down.
 		if err := u.noteTried(ctx, u.moves...); err != nil {

@@ -21,6 +21,12 @@ const recipeBuilder = "recipe"
 
 // deployRecipe deploys and releases one app of a replay.
 func deployRecipe(ctx context.Context, p appPipeline) error {
+	if p.onlyResumes(p.app.Name) {
+		if err := resumeUsed(ctx, p); err != nil {
+			return err
+		}
+		return resumeUnchanged(ctx, p.operation, p.prepared[p.app.Name].same)
+	}
 	r := p.replay.recipes[p.app.Name]
 	if r.GetScaled() && r.GetInstances() == 0 {
 		return p.skip("deploy", `it was scaled to 0 instances; "waypoint up" deploys it`)

@@ -65,7 +65,7 @@ type Config struct {
 	// Project is the evaluated project file for the one job of a local runner. Without it, the job evaluates the file.
 	Project *Project
 
-	releaseWait, undoWait, minHealthyTime time.Duration // replace the constants of these names in tests
+	releaseWait, undoWait, minHealthyTime, urlGrace time.Duration // replace the constants of these names in tests
 }
 
 // The causes for which an attempt is stopped.

@@ -53,6 +53,25 @@ func (a *App) hosts() map[string]bool {
 	return hosts
 }
 
+// Texts returns the settings in which the app may get an address: its variables, its files and its command.
+func (a *App) Texts() []string {
+	var body struct {
+		Command    []string `hcl:"command,optional" json:"Command"`
+		Entrypoint []string `hcl:"entrypoint,optional" json:"Entrypoint"`
+	}
+	if a.Deploy != nil && a.Deploy.Use != nil {
+		later := eval.Unknown{Objects: []string{"artifact", "entrypoint"}}
+		_, _ = a.Deploy.Use.DecodeKnown(&body, later) // The platform reports mistakes.
+	}
+	texts := slices.Concat(body.Command, body.Entrypoint)
+	texts = slices.AppendSeq(texts, maps.Values(a.staticEnvironment()))
+	texts = slices.AppendSeq(texts, maps.Values(a.Env))
+	for _, file := range a.Files {
+		texts = append(texts, file.Content)
+	}
+	return texts
+}
+
 // staticEnvironment returns the variables that the app's platform sets, as far as they are known. It is never nil.
 func (a *App) staticEnvironment() map[string]string {
 	var body struct {

@@ -1,0 +1,134 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"time"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/recipepb"
+	"waypoint/runner/data"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/recipe"
+)
+
+// This file keeps an atomic update from waiting for an app that waits for the update. A login proxy, for example, starts
+// only when the public URL of its provider answers, and the servers cannot tell its request from a visitor's.
+
+// urlGrace is how long an app may take to start before the update asks whether the app waits for it. The question is
+// repeated four times as often.
+const urlGrace = 8 * time.Second
+
+// urlWaiter finds out whether a deployment that is not ready may wait for a URL of its own workspace.
+type urlWaiter struct {
+	deployment
+	askedAt time.Time
+}
+
+// excuse reports whether the update goes on without the deployment. It never does without a new version, which must
+// prove itself before the commit.
+func (w *urlWaiter) excuse(ctx context.Context, v vitals) bool {
+	u := w.attempt.update
+	if u == nil || u.hasMade(w.row) {
+		return false
+	}
+	grace := cmp.Or(w.config.urlGrace, urlGrace)
+	isDue := time.Since(u.startOf(w.row)) >= grace && time.Since(w.askedAt) >= grace/4
+	if !isDue || u.excuses(w.row) {
+		return u.excuses(w.row)
+	}
+	w.askedAt = time.Now()
+	awaited := w.findAwaited(ctx, v)
+	if awaited == "" {
+		return false
+	}
+	if _, isKnown := u.excused.LoadOrStore(w.row.GetId(), true); !isKnown {
+		w.Printf("%s is not ready, and seems to wait for %s, which answers only after the hold: it is checked then\n",
+			w.row.GetApp().GetApp(), awaited)
+	}
+	return true
+}
+
+// findAwaited returns the host of another app that the deployment's settings or last lines name, or an excused app that
+// it uses. Otherwise it returns "", also after an error, because the question is repeated.
+func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
+	status, err := w.deployments.Status(ctx, &deploymentpb.StatusRequest{App: w.AppRef("")})
+	if err != nil {
+		return ""
+	}
+	var texts []string
+	if app := w.settings(ctx); app != nil {
+		texts = app.Texts()
+	}
+	for _, i := range v.instances[:min(len(v.instances), failedShown)] {
+		texts = append(texts, lastOutput(ctx, w.operation, i, lastLines))
+	}
+	for _, other := range status.GetApps() {
+		if other.GetApp().GetApp() == w.row.GetApp().GetApp() {
+			continue
+		}
+		if uses(w.row, other.GetReleased()) && w.attempt.update.excuses(other.GetReleased()) {
+			return other.GetApp().GetApp()
+		}
+		for _, address := range other.GetUrls() {
+			parsed, err := url.Parse(address)
+			if err == nil && namesHost(texts, parsed.Hostname()) {
+				return parsed.Hostname()
+			}
+		}
+	}
+	return ""
+}
+
+// settings returns the deployment's app as the job's project or its recipe has it, or nil.
+func (w *urlWaiter) settings(ctx context.Context) *projectfile.App {
+	name := w.row.GetApp().GetApp()
+	if project := w.attempt.update.project; project != nil && project.App(name) != nil {
+		return project.App(name)
+	}
+	opened, err := data.OpenRecipe(ctx, w.Job, &recipepb.Recipe{Id: w.row.GetId(), App: w.row.GetApp()})
+	if err != nil {
+		return nil // Not every job may open recipes.
+	}
+	return recipe.Project([]recipe.Opened{opened}, w.Spec.GetWorkspace(), "").App(name)
+}
+
+// namesHost reports whether a text has a host, but not as a part of a longer name or of a mail address.
+func namesHost(texts []string, host string) bool {
+	whole := regexp.MustCompile(`(?i)(^|[^\w.@-])` + regexp.QuoteMeta(host) + `\.?($|[^\w.-])`)
+	return host != "" && slices.ContainsFunc(texts, whole.MatchString)
+}
+
+// excuses reports whether the update goes on without a deployment.
+func (u *atomicUpdate) excuses(d *deploymentpb.Deployment) bool {
+	_, isExcused := u.excused.Load(d.GetId())
+	return isExcused
+}
+
+// awaitExcused waits for the apps that an update has gone on without. It is called after the commit.
+func awaitExcused(ctx context.Context, o *operation, u *atomicUpdate) error {
+	hasExcused := false
+	u.excused.Range(func(_, _ any) bool {
+		hasExcused = true
+		return false
+	})
+	if !hasExcused {
+		return nil
+	}
+	err := o.Stage("verify after hold", "", func() (string, error) {
+		serving, err := servingDeployments(ctx, o)
+		if err != nil {
+			return "", err
+		}
+		isVerified := func(d *deploymentpb.Deployment) bool { return !u.excuses(d) }
+		return "all apps are ready", awaitRunning(ctx, o, slices.DeleteFunc(serving, isVerified))
+	})
+	if err != nil {
+		return fmt.Errorf(`%w; the update is committed, and "waypoint restore %s" goes back to before it`, err, u.checkpoint.GetId())
+	}
+	return nil
+}
