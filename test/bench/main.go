@@ -6,8 +6,8 @@
 //
 //	go run ./test/bench [-v] [-against=FOLDER] [NAME...]
 //
-// Without names it runs every benchmark but "release", "visitor" and "data", which take long, and "docker".
-// The benchmarks "url", "data" and "docker" start engines in namespaces of their own, so they need root.
+// Without names it runs every benchmark but "release", "visitor", "update" and "data", which take long, and "docker".
+// The benchmarks "url", "update", "data" and "docker" start engines in namespaces of their own, so they need root.
 // It exits with 1 when a bar was missed.
 // With -v it also prints rows that explain others: where the CPU went, and how
 // long calls took.
@@ -75,6 +75,7 @@ func (o options) benchmarks() []benchmark {
 		{name: sleepName, run: measureSleep, long: true},
 		{name: "visitor", run: measureVisitor, long: true},
 		{name: dockerName, run: measureDocker, long: true},
+		{name: updateName, run: measureUpdate, long: true},
 		{name: dataName, run: o.measureData, long: true},
 	}
 }
@@ -119,7 +120,7 @@ func main() {
 	if slices.Contains(flag.Args(), dataName) {
 		os.Exit(machines.Main(run))
 	}
-	needsEngine := func(name string) bool { return name == urlName || name == dockerName || name == sleepName }
+	needsEngine := func(name string) bool { return slices.Contains([]string{urlName, dockerName, sleepName, updateName}, name) }
 	if flag.NArg() == 0 || slices.ContainsFunc(flag.Args(), needsEngine) {
 		os.Exit(dockerd.Main(run))
 	}

@@ -57,8 +57,13 @@ func serveRegistry(l *Lab) {
 
 // moveTag pushes a build that runs a command before it serves.
 func moveTag(l *Lab, build, command string) {
-	push := l.Machine("a").Command(fmt.Sprintf("docker build --tag=%s - && docker push %[1]s", movingImage))
-	push.Stdin = strings.NewReader(fmt.Sprintf(movingDockerfile, build, command))
+	pushImage(l, movingImage, fmt.Sprintf(movingDockerfile, build, command))
+}
+
+// pushImage builds an image on a machine, and pushes it to the registry of serveRegistry.
+func pushImage(l *Lab, image, dockerfile string) {
+	push := l.Machine("a").Command(fmt.Sprintf("docker build --tag=%s - && docker push %[1]s", image))
+	push.Stdin = strings.NewReader(dockerfile)
 	_, err := Output(push)
 	must.NoError(l.t, err)
 }
