@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/runner"
@@ -44,7 +45,7 @@ func TestIndependentAppsStopAndStartTogether(t *testing.T) {
 func TestTheTimeOfVerifyCountsFromTheStartOfTheChangedApps(t *testing.T) {
 	t.Parallel()
 	const healthyTime = 6 * time.Second
-	j := newJournal(t, 15*time.Second, func(c *runner.Config) { c.SetMinHealthyTime(healthyTime) })
+	j := newJournal(t, 15*time.Second, func(_ *journal, c *runner.Config) { c.SetMinHealthyTime(healthyTime) })
 	j.changed = "worker"
 	var times sync.Map
 	// The unchanged app comes last, and takes longer to start than the changed one must run.
@@ -67,9 +68,14 @@ func TestTheTimeOfVerifyCountsFromTheStartOfTheChangedApps(t *testing.T) {
 
 func TestAnAtomicUpDoesNotWaitForAnAppThatWaitsForItsURL(t *testing.T) {
 	t.Parallel()
-	j := newJournal(t, 15*time.Second, func(c *runner.Config) { c.SetURLGrace(time.Millisecond) })
-	provider := &hostnamepb.Hostname{Name: "login.example.com", App: &apppb.Ref{Project: "shop", App: "db", Workspace: "default"}}
-	j.Do(&commandpb.Command_HostnameAdd{HostnameAdd: &commandpb.HostnameAdd{Hostname: provider}})
+	j := newJournal(t, 15*time.Second, func(j *journal, c *runner.Config) {
+		c.SetURLGrace(time.Millisecond)
+		provider := &hostnamepb.Hostname{Name: "login.example.com", App: &apppb.Ref{Project: "shop", App: "login", Workspace: "default"}}
+		j.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"login"}}})
+		build := &commandpb.BuildCreate{Build: &deploymentpb.Build{Id: "build", App: provider.GetApp()}}
+		j.Do(&commandpb.Command_BuildCreate{BuildCreate: build}) // The status now has the app, and so its URL.
+		j.Do(&commandpb.Command_HostnameAdd{HostnameAdd: &commandpb.HostnameAdd{Hostname: provider}})
+	})
 	j.changed = "worker"
 	j.mu.Lock()
 	j.needsURL = map[string]bool{"web1": true}

@@ -70,7 +70,7 @@ func (c journalConn) Invoke(ctx context.Context, method string, args, reply any,
 }
 
 // newJournal deploys a project with the setting atomic, in which "web" and "worker" depend on "db".
-func newJournal(t *testing.T, lease time.Duration, options ...func(*runner.Config)) *journal {
+func newJournal(t *testing.T, lease time.Duration, options ...func(*journal, *runner.Config)) *journal {
 	j := &journal{fixture: newFixture(t, lease, 1), runs: map[string]bool{}, changed: "web worker"}
 	j.plan = plugin.Plan{Instances: 1}
 	j.onStart = map[string]func(context.Context) error{}
@@ -83,7 +83,7 @@ func newJournal(t *testing.T, lease time.Duration, options ...func(*runner.Confi
 		c.Client = journalConn{j.conn, j}
 		c.SetMinHealthyTime(time.Nanosecond)
 		for _, option := range options {
-			option(c)
+			option(j, c)
 		}
 	})
 	j.update(jobpb.State_STATE_SUCCEEDED, "+db1 +worker1 +web1")

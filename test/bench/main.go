@@ -120,7 +120,9 @@ func main() {
 	if slices.Contains(flag.Args(), dataName) {
 		os.Exit(machines.Main(run))
 	}
-	needsEngine := func(name string) bool { return slices.Contains([]string{urlName, dockerName, sleepName, updateName}, name) }
+	needsEngine := func(name string) bool {
+		return slices.Contains([]string{urlName, dockerName, sleepName, updateName}, name)
+	}
 	if flag.NArg() == 0 || slices.ContainsFunc(flag.Args(), needsEngine) {
 		os.Exit(dockerd.Main(run))
 	}
