@@ -23,7 +23,8 @@ func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
 	switch {
 	case o.command.GetTokenId() != "":
 		return submit(o, c, actorOf(o))
-	case o.active(nodeVersion5) && (c.GetSpec().AboutMachine() || c.GetSpec().PlacesVolumes() || isRepair):
+	case o.active(nodeVersion5) && (c.GetSpec().AboutMachine() || c.GetSpec().PlacesVolumes() || isRepair),
+		o.active(nodeVersion7) && c.GetSpec().Evacuates():
 		return submit(o, c, automaticActor(o, actorpb.Kind_KIND_CLUSTER))
 	}
 	// The leader's other jobs are scheduled backups and their tests.
@@ -153,7 +154,7 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 			return errs.New(errs.Invalid, "a job about the swarm needs the ID of a runner, and no project")
 		}
 		return nil
-	case spec.AboutMachine() && o.active(nodeVersion5):
+	case spec.AboutMachine() && o.active(nodeVersion5), spec.Evacuates() && o.active(nodeVersion7):
 		if spec.GetProject()+spec.GetApp()+spec.GetWorkspace() != "" || spec.GetMachine().GetHost() == "" {
 			return errs.New(errs.Invalid, "a job about a machine needs the name of the machine, and no project")
 		}

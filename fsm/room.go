@@ -57,7 +57,7 @@ func needOf(command *commandpb.Command) need {
 		case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_UP,
 			jobpb.Operation_OPERATION_INIT, jobpb.Operation_OPERATION_WORKSPACE_FORK:
 			return needsRoom
-		case jobpb.Operation_OPERATION_VOLUME_PLACE: // Apps are down until this job has run.
+		case jobpb.Operation_OPERATION_VOLUME_PLACE, jobpb.Operation_OPERATION_EVACUATE: // Apps wait for these jobs.
 			return needsNothing
 		}
 		return needsReserve

@@ -106,7 +106,7 @@ func (o *operation) run(ctx context.Context) error {
 		return workspaceStage{o}.destroy(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_RESTORE:
 		return restoreBackup(ctx, o)
-	case jobpb.Operation_OPERATION_MACHINE:
+	case jobpb.Operation_OPERATION_MACHINE, jobpb.Operation_OPERATION_EVACUATE:
 		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_VOLUME_CREATE:
 		return createVolumes(ctx, o)

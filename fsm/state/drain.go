@@ -81,8 +81,22 @@ func (tx *Tx) Replaced(instance *deploymentpb.Instance) bool {
 }
 
 // MachineJobs lists the jobs about machines, oldest first.
-func (tx *Tx) MachineJobs() []*jobpb.Job {
-	jobs := slices.DeleteFunc(tx.JobsOfProject(""), func(j *jobpb.Job) bool { return !j.GetSpec().AboutMachine() })
+func (tx *Tx) MachineJobs() []*jobpb.Job { return tx.jobsWithoutProject((*jobpb.Spec).AboutMachine) }
+
+// Evacuates reports whether the leader starts the apps of lost machines elsewhere.
+func (tx *Tx) Evacuates() bool {
+	return len(tx.Machines()) > 1 && tx.Secret(SwarmSecret) != nil && tx.Meta().NodeVersion >= 7
+}
+
+// Evacuations lists the jobs that start the apps of a lost machine elsewhere, oldest first.
+func (tx *Tx) Evacuations(host string) []*jobpb.Job {
+	return tx.jobsWithoutProject(func(spec *jobpb.Spec) bool {
+		return spec.Evacuates() && spec.GetMachine().GetHost() == host
+	})
+}
+
+func (tx *Tx) jobsWithoutProject(selected func(*jobpb.Spec) bool) []*jobpb.Job {
+	jobs := slices.DeleteFunc(tx.JobsOfProject(""), func(j *jobpb.Job) bool { return !selected(j.GetSpec()) })
 	slices.SortStableFunc(jobs, func(a, b *jobpb.Job) int {
 		return a.GetCreatedAt().AsTime().Compare(b.GetCreatedAt().AsTime())
 	})

@@ -52,7 +52,7 @@ func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
-	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil:
+	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil, spec.Evacuates():
 		return "0.5"
 	case spec.GetBackup().GetOnMachines(), spec.GetFork().GetCheckpointId() != "":
 		return "0.5"

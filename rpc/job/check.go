@@ -94,7 +94,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.GetLost() != nil {
 		return errs.New(errs.Invalid, "only the cluster makes jobs that follow a lost runner: leave out lost")
 	}
-	if spec.AboutMachine() || spec.GetMachine() != nil {
+	if spec.AboutMachine() || spec.Evacuates() || spec.GetMachine() != nil {
 		return errs.New(errs.Invalid, `only the cluster makes jobs about machines: use "waypoint machine drain"`)
 	}
 	if spec.PlacesVolumes() {

@@ -48,7 +48,7 @@ type run struct {
 }
 
 // Run does the work of a job about a machine, and returns a message for users. The engine of this machine must be a
-// manager. No job that changes instances may start until Run has returned.
+// manager. No job that changes instances may start until Run has returned, unless the work is an evacuation.
 func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output io.Writer) (string, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
@@ -56,7 +56,7 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 	}
 	defer e.Close()
 	r := &run{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
-	nodes, err := r.engine.Managers.Nodes(ctx)
+	nodes, err := r.engine.Managers.NodesPromptly(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -71,6 +71,8 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 		return "the swarm runs nothing on " + r.host, r.drain(ctx)
 	case jobpb.MachineWork_ACTION_ACTIVATE:
 		return r.host + " is back in the swarm", r.activate(ctx)
+	case jobpb.MachineWork_ACTION_EVACUATE:
+		return r.evacuate(ctx, nodes)
 	case jobpb.MachineWork_ACTION_SPREAD:
 		moved, err := r.spread(ctx)
 		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), r.host), err

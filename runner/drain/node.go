@@ -60,6 +60,7 @@ func (r *run) pauseNode(ctx context.Context) error {
 // restoreNode gives the node the availability that pauseNode has recorded. A node that was drained by hand stays so.
 func (r *run) restoreNode(ctx context.Context) error {
 	return r.changeNode(ctx, func(spec *swarm.NodeSpec) {
+		delete(spec.Labels, engine.LabelLost) // The job that has set it may have been lost.
 		if before := spec.Labels[engine.LabelDrained]; before != "" {
 			spec.Availability = swarm.NodeAvailability(before)
 			delete(spec.Labels, engine.LabelDrained)

@@ -103,7 +103,7 @@ type WritersFunc func(context.Context) (map[string]string, error)
 func (m Managers) LabelWriters(ctx context.Context, writers WritersFunc) (map[string]*swarm.Node, error) {
 	const maxRounds = 20
 	for range maxRounds {
-		nodes, err := m.nodesPromptly(ctx)
+		nodes, err := m.NodesPromptly(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -169,7 +169,8 @@ func (m Managers) updateNodes(ctx context.Context, nodes []swarm.Node) error {
 	})
 }
 
-func (m Managers) nodesPromptly(ctx context.Context) ([]swarm.Node, error) {
+// NodesPromptly is Nodes for work that visitors are waiting for. It returns soon after the swarm has a new leader.
+func (m Managers) NodesPromptly(ctx context.Context) ([]swarm.Node, error) {
 	found, err := promptly(ctx, func(ctx context.Context) (client.NodeListResult, error) {
 		return m.api.NodeList(ctx, client.NodeListOptions{})
 	})
@@ -210,7 +211,7 @@ func (e *Engine) UnlabelUnused(ctx context.Context, ids []string) error {
 		return nil
 	}
 	// The nodes are read first, because a deployment creates its service before it sets a label.
-	nodes, err := e.Managers.nodesPromptly(ctx)
+	nodes, err := e.Managers.NodesPromptly(ctx)
 	if err != nil {
 		return err
 	}

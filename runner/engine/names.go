@@ -35,6 +35,8 @@ const (
 
 	// LabelDrained is on the node of a drained machine. It has the availability that the node gets back.
 	LabelDrained = "waypoint.drained"
+	// LabelLost is "true" on the node of a lost machine, until the swarm counts that node as down.
+	LabelLost = "waypoint.lost"
 )
 
 // WorkspaceLabels returns the labels of what the apps of a project share in a workspace, such as their network.

@@ -89,7 +89,7 @@ func LabelsOfHost(all map[string]map[string]string, host string) map[string]stri
 func (m Managers) LabelMachines(ctx context.Context, labels plugin.Labels) error {
 	const maxRounds = 20
 	for range maxRounds {
-		nodes, err := m.nodesPromptly(ctx)
+		nodes, err := m.NodesPromptly(ctx)
 		if err != nil {
 			return err
 		}

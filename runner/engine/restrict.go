@@ -64,3 +64,27 @@ func (r Restriction) applyTo(spec *swarm.ServiceSpec) {
 		placement.MaxReplicas = 1
 	}
 }
+
+// AvoidLostNodes makes the swarm replace the service's tasks on a node as soon as that node gets LabelLost. It restarts
+// no task on other nodes.
+func (s *Service) AvoidLostNodes(ctx context.Context) error {
+	const constraint = "node.labels." + LabelLost + "!=true"
+	avoids := func(spec *swarm.ServiceSpec) bool {
+		return spec.TaskTemplate.Placement != nil && slices.Contains(spec.TaskTemplate.Placement.Constraints, constraint)
+	}
+	if avoids(&s.Spec) {
+		return nil
+	}
+	err := s.Engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
+		if spec.TaskTemplate.Placement == nil {
+			spec.TaskTemplate.Placement = &swarm.Placement{}
+		}
+		if !avoids(spec) {
+			spec.TaskTemplate.Placement.Constraints = append(spec.TaskTemplate.Placement.Constraints, constraint)
+		}
+	})
+	if err != nil {
+		return errs.New(errs.Unavailable, "keep service %s off lost machines: %w", s.Spec.Name, err)
+	}
+	return nil
+}

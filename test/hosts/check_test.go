@@ -38,7 +38,7 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 	if !strings.Contains(result, "guestbook/db has no backup outside the cluster") || strings.Contains(result, "DNS") {
 		t.Error("the check must note the missing backup, and nothing about DNS")
 	}
-	check(0, "pause  about 10s: database guestbook/db fails over")
+	check(0, "pause  about 15s: database guestbook/db fails over")
 	harness.Prints(t, l.Laptop("waypoint", "status"), 0, "Any one machine can go off.")
 
 	drill := l.Waypoint("machine", "check", "-drill", "-auto-approve")

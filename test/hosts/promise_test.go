@@ -4,9 +4,11 @@ package hosts
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -86,34 +89,101 @@ func deployShop(l *Lab) *site {
 	return &site{Ledger: NewLedger(notes(urlOf("shop")), l.Dial), project: "shop", pause: pace, check: check}
 }
 
-// TestSitesCarryOnWithoutAnyOneMachine deploys the sites while the cluster has one machine, and never again.
+// TestSitesCarryOnWithoutAnyOneMachine deploys the sites while the cluster has one machine, and never again. The
+// guestbook comes later, for a database with three members. No site may pause for longer than "machine check" has said.
 func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
 	l := Start(t, Ready)
 	l.Waypoint("machine", "init", "root@a", "-domain="+Domain)
-	sites := append(deployOrders(l), deployWordPress(l))
+	sites := append(deployOrders(l), deployWordPress(l), deployShop(l))
 	l.Waypoint("machine", "add", "root@b", "ubuntu@c")
+	l.Deploy()
 
+	var hasLostSwarmLeader bool
 	for _, name := range []string{"a", "b", "c"} {
 		subtest(l, name+" loses power", func(l *Lab) {
 			l.awaitCluster("a", "b", "c")
+			l.awaitMembers("db", "3 of 3 members")
+			hasLostSwarmLeader = hasLostSwarmLeader || swarmLeader(l) == name
 			for _, s := range sites {
 				moveTo(l, s.project, name)
 			}
-			l.Until(recovery, func() error { return l.wantOutput(``, "machine", "check") })
-			verify := visitAll(l, sites...)
-
-			cut := time.Now()
-			l.PowerOff(name)
-			defer l.PowerOn(name)
-			pause := time.Since(cut)
-			pause += awaitWrites(l, sites...)
-			l.t.Logf("all sites confirm writes again after %s", pause.Round(time.Second))
-			if pause > time.Minute {
-				l.t.Error("the sites must carry on within a minute")
-			}
-			verify()
+			moveStatelessApp(l, "shop", "shop", name)
+			wantPromisedPauses(l, name, sites)
 		})
 	}
+	if !hasLostSwarmLeader {
+		t.Error("no machine has led the swarm when it lost power")
+	}
+}
+
+// wantPromisedPauses cuts the power of a machine, and compares the pauses of the sites and the guestbook with the check.
+func wantPromisedPauses(l *Lab, name string, sites []*site) {
+	promised := promisedPauses(l, name)
+	if promised["shop/shop"] == 0 {
+		l.t.Errorf("the check names no pause of the app without volumes: %v", promised)
+	}
+	verify := visitAll(l, sites...)
+	stop := l.Visit()
+
+	cut := time.Now()
+	l.PowerOff(name)
+	defer l.PowerOn(name)
+	off := time.Now()
+	wantAtMost := func(project string, pause time.Duration) {
+		l.t.Logf("%s has paused for %s, and the check has said %s", project, pause.Round(time.Second/10), promised[project])
+		if pause > max(promised[project], unnoticedLoss) {
+			l.t.Errorf("%s has paused for longer than the check has said", project)
+		}
+	}
+	for _, s := range sites {
+		first, err := s.Await(l.t.Context(), 4, off, recovery)
+		must.NoError(l.t, err)
+		wantAtMost(s.project, first.Sub(cut))
+	}
+	verify()
+	visits := stop()
+	visits.WantNoLoss(l.t)
+	wantAtMost("guestbook", visits.Pause)
+}
+
+// unnoticedLoss is how long a site without a pause in the check may keep a visitor waiting who was using the lost machine.
+const unnoticedLoss = 15 * time.Second
+
+// promisedPauses waits until the check passes. It returns the longest pause that the check names for the loss of a
+// machine, by project, and also by "project/app".
+func promisedPauses(l *Lab, name string) map[string]time.Duration {
+	var result machinepb.CheckResponse
+	l.Until(recovery, func() error { return askJSON(l, &result, "machine", "check") })
+	pauses := map[string]time.Duration{}
+	for _, check := range result.GetMachines() {
+		for _, finding := range check.GetFindings() {
+			if check.GetMachine() != name {
+				continue
+			}
+			app := finding.GetApp()
+			for _, key := range []string{app.GetProject(), app.GetProject() + "/" + app.GetApp()} {
+				pauses[key] = max(pauses[key], time.Duration(finding.GetPauseSeconds())*time.Second)
+			}
+		}
+	}
+	return pauses
+}
+
+// moveStatelessApp gets the only instance of an app to a machine, and leaves the app free to run anywhere.
+func moveStatelessApp(l *Lab, project, app, machine string) {
+	const script = `service=$(docker service ls --filter=label=waypoint.project=%s --filter=label=waypoint.app=%s \
+			--format='{{.ID}} {{.Replicas}}' | awk '$2 ~ "/1" { print $1 }')
+		for change in add rm; do
+			docker service update --quiet --no-resolve-image --constraint-$change=node.hostname==%s $service
+		done`
+	l.Machine(machine).Run(fmt.Sprintf(script, project, app, machine))
+	l.Until(recovery, func() error {
+		machines, err := machinesNow(l)
+		if names := machinesWith(machines, app, ""); !slices.Equal(names, []string{machine}) {
+			return errors.Join(err, fmt.Errorf("app %s is on %v", app, names))
+		}
+		return nil
+	})
 }
 
 // deployOrders deploys the Node app with PostgreSQL and Redis as plain services. It returns one site whose visitors

@@ -61,6 +61,7 @@ func electLeader(w *world) {
 	start("manifests", func(t leaderTask) { t.follow(time.Minute, planManifest) })
 	start("contact", leaderTask.watchMachines)
 	start("drain", leaderTask.drainMachines)
+	start("evacuations", func(t leaderTask) { t.follow(5*time.Second, drain.PlanEvacuations) })
 	start("patch", leaderTask.patchMachines)
 }
 

@@ -1,6 +1,6 @@
 // Package copies looks after the volumes with copies, as a task of the leader. It records which machines are down or
 // lost, lets the state machine take the steps that only time or a drain makes due, and submits the jobs that send apps
-// to the writers of their volumes. Without such volumes it only watches their table.
+// to the writers of their volumes. Without such volumes and without a swarm, it only watches the state.
 //
 // It must not know how commands reach the cluster, nor decide which machine may write.
 package copies

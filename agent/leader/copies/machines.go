@@ -39,12 +39,12 @@ type signs struct {
 	isReal bool      // this leader has seen that sign, and has not just assumed it
 }
 
-// watchMachines records which machines are down and which are lost, for as long as there are volumes with copies.
+// watchMachines records which machines are down and which are lost, for as long as anything depends on that.
 func (t Task) watchMachines(ctx context.Context, term leader.Term) error {
 	known := Signs{}
 	for ctx.Err() == nil {
 		if !t.CheckMachines(ctx, term, known) {
-			t.awaitVolumes(ctx)
+			t.awaitNeed(ctx)
 		}
 		_ = task.Sleep(ctx, lookInterval) // The loop checks ctx.
 	}
@@ -52,26 +52,29 @@ func (t Task) watchMachines(ctx context.Context, term leader.Term) error {
 }
 
 // CheckMachines looks at the machines once, and records what has changed. It updates known, which is empty at the
-// start of a term. It returns false if no check is needed until there is a volume with copies.
+// start of a term. It returns false if no check is needed until the state changes.
 func (t Task) CheckMachines(ctx context.Context, term leader.Term, known Signs) bool {
 	tx := t.Store.Read()
 	advance := &commandpb.CopiesAdvance{}
-	if tx.HasCopies() {
+	if needsChecks(tx) {
 		t.look(ctx, tx, known)
 		advance = judge(tx.Machines(), known, t.isBooting(tx), t.Now())
 	} else {
 		clear(known)
 	}
 	if !isNews(tx.Machines(), advance) || ctx.Err() != nil {
-		return tx.HasCopies()
+		return needsChecks(tx)
 	}
 	t.record(ctx, term, advance)
 	return true
 }
 
-func (t Task) awaitVolumes(ctx context.Context) {
+// needsChecks reports whether volumes or apps would leave a machine that is lost.
+func needsChecks(tx *state.Tx) bool { return tx.HasCopies() || tx.Evacuates() }
+
+func (t Task) awaitNeed(ctx context.Context) {
 	changes := state.NewWatchSet()
-	if !t.Store.Read().Watch(changes).HasCopies() {
+	if !needsChecks(t.Store.Read().Watch(changes)) {
 		_ = changes.Wait(ctx) // The caller checks ctx.
 	}
 }

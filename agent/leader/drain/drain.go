@@ -1,6 +1,6 @@
-// Package drain drains and resumes machines, and gives a machine that is new or back its share of the work, as a
-// task of the leader. Each round observes the cluster, decides with a pure function, and applies commands. Nothing is
-// kept between rounds, so a new leader goes on where the previous leader stopped.
+// Package drain drains and resumes machines, evacuates lost ones, and gives a machine that is new or back its share of
+// the work, as a task of the leader. Each round observes the cluster, decides with a pure function, and applies
+// commands. Nothing is kept between rounds, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how a job moves instances or a database its primary.
 package drain
@@ -56,6 +56,14 @@ const (
 
 // Run works as the leader until ctx ends. Without registered machines it only watches their table.
 func (t Task) Run(ctx context.Context, term leader.Term) error {
+	loop := leader.Loop{Store: t.Store, Now: t.Now, Logger: t.Logger}
+	return task.Run(ctx,
+		func(ctx context.Context) error { return t.runRounds(ctx, term) },
+		func(ctx context.Context) error { return loop.Run(ctx, term, PlanEvacuations) },
+	)
+}
+
+func (t Task) runRounds(ctx context.Context, term leader.Term) error {
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
 		tx := t.Store.Read().Watch(watch)

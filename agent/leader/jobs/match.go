@@ -86,7 +86,7 @@ func assign(
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
 // machine or its server's is down, although it is still attached.
 func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected []Assignment) {
-	if !c.expectsParts && !hasData(c.tx) { // This spares a look at a long queue.
+	if !c.expectsParts && !hasData(c.tx) && !c.tx.Evacuates() { // This spares a look at a long queue.
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
@@ -238,7 +238,7 @@ func heldByDrain(tx *state.Tx, runner *runnerpb.Runner, job *jobpb.Job, attached
 // inSwarm reports whether the runner's role in the swarm allows it to take a job. A runner whose Docker engine
 // would have to create services but is no manager takes only jobs whose target names a runner or a host.
 func inSwarm(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	if spec.AboutMachine() || spec.PlacesVolumes() {
+	if spec.AboutMachine() || spec.PlacesVolumes() || spec.Evacuates() {
 		return runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
 	}
 	target := spec.GetTarget()

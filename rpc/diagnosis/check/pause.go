@@ -9,11 +9,12 @@ import (
 	"waypoint/rpc/diagnosis/inventory"
 )
 
-// These are the rough lengths of pauses after a power loss. An app that starts slowly adds its own time.
+// These are the longest pauses after a power loss, which TestSitesCarryOnWithoutAnyOneMachine in test/hosts holds. An
+// app that starts slowly adds its own time. Docker takes up to 20 s of the first two if the machine has led the swarm.
 const (
 	restartSeconds  = 30
-	takeoverSeconds = 30 // The machine may lead the swarm.
-	failoverSeconds = 10
+	takeoverSeconds = 30
+	failoverSeconds = 15
 )
 
 // checkPauses finds what a machine interrupts, but what comes back without that machine and without an admin.

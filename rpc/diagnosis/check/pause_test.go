@@ -21,7 +21,7 @@ func ordinary() *inventory.Cluster {
 	return c
 }
 
-// pauses returns words such as "a failover 10s" for each pause. The whole cluster is called "*".
+// pauses returns words such as "a failover 15s" for each pause. The whole cluster is called "*".
 func pauses(result *machinepb.CheckResponse) string {
 	var found []string
 	general := &machinepb.Check{Machine: "*", Findings: result.GetFindings()}
@@ -36,7 +36,7 @@ func pauses(result *machinepb.CheckResponse) string {
 }
 
 func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
-	const ofData = "a takeover 30s, a failover 10s, b failover 10s"
+	const ofData = "a takeover 30s, a failover 15s, b failover 15s"
 	imageMissingOn := func(names ...string) func(*inventory.Cluster) {
 		return func(c *inventory.Cluster) {
 			for _, m := range c.Machines {
@@ -61,7 +61,7 @@ func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
 		{name: "no entrypoint", change: func(c *inventory.Cluster) { c.Apps[1].Untracked = true },
 			want: ofData + ", * single-replica 30s", survives: true},
 		{name: "Redis waits for no replica", change: func(c *inventory.Cluster) { c.Databases[0].Asynchronous = true },
-			want: "a takeover 30s, a failover 10s, c single-replica 30s", survives: true},
+			want: "a takeover 30s, a failover 15s, c single-replica 30s", survives: true},
 		{name: "placed", change: func(c *inventory.Cluster) { c.Apps[1].Placement = []string{"name == c"} }, want: ofData},
 		{name: "placed, and no entrypoint", want: ofData, change: func(c *inventory.Cluster) {
 			c.Apps[1].Placement = []string{"name == c"}
@@ -72,7 +72,7 @@ func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
 		{name: "no room", change: func(c *inventory.Cluster) { c.Memory = map[string]uint64{"worker-c": 5 * gibibyte} },
 			want: ofData},
 		{name: "no takeover", change: func(c *inventory.Cluster) { c.Apps[2].Obstacle = "no copy is up to date" },
-			want: "a failover 10s, b failover 10s, c single-replica 30s"},
+			want: "a failover 15s, b failover 15s, c single-replica 30s"},
 		{name: "no replica in sync", change: func(c *inventory.Cluster) { c.Databases[0].Members[1].Standby = false },
 			want: "a takeover 30s, c single-replica 30s"},
 		{name: "no quorum", change: func(c *inventory.Cluster) { switchOff(c, 1) }},
