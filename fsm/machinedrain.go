@@ -33,8 +33,7 @@ func machineDrain(o *op, c *commandpb.MachineDrain) (*commandpb.Result, error) {
 		return nil, err
 	}
 	if endsWithBoot(c.GetReason()) && old.GetFacts().GetBootId() == "" {
-		return nil, errs.New(errs.Conflict, "the machine service of %s has never reported, so it cannot restart the "+
-			"machine: see \"systemctl status waypoint-machine\" there", old.GetName())
+		return nil, errNeverReported(old.GetName())
 	}
 	if err := takeDrainLock(o, c); err != nil {
 		return nil, err
@@ -64,6 +63,11 @@ func machineDrain(o *op, c *commandpb.MachineDrain) (*commandpb.Result, error) {
 	}
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil
+}
+
+func errNeverReported(machine string) error {
+	return errs.New(errs.Conflict, "the machine service of %s has never reported, so it cannot restart the "+
+		"machine: see \"systemctl status waypoint-machine\" there", machine)
 }
 
 // isPostponed reports whether the drain in a machine's new row must not begin yet. Once it has begun, the machine takes

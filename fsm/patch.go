@@ -16,16 +16,24 @@ func patchStart(o *op, c *commandpb.PatchStart) (*commandpb.Result, error) {
 	if c.GetId() == "" || len(c.GetNames()) == 0 {
 		return nil, errs.New(errs.Invalid, "a round of patching needs an ID and the names of machines")
 	}
+	if o.PatchRound().Runs() && o.PatchRound().GetRebootOnly() {
+		return nil, errs.New(errs.Conflict, `machines are being rebooted already: `+
+			`"waypoint machine patch" follows that, and "waypoint machine patch -cancel" ends it`)
+	}
 	if o.PatchRound().Runs() {
 		return nil, errs.New(errs.Conflict, `machines are being patched already: `+
 			`"waypoint machine patch" follows that, and "waypoint machine patch -cancel" ends it`)
 	}
+	rebootOnly := c.GetRebootOnly() && o.active(nodeVersion7)
 	for _, name := range c.GetNames() {
 		m, err := registeredMachine(o, name)
 		if err != nil {
 			return nil, err
 		}
-		if m.GetFacts().GetPackages() == nil {
+		if rebootOnly && m.GetFacts().GetBootId() == "" {
+			return nil, errNeverReported(name)
+		}
+		if !rebootOnly && m.GetFacts().GetPackages() == nil {
 			return nil, errs.New(errs.Conflict, "machine %s cannot be patched, which needs APT and release 0.4: "+
 				`run "waypoint machine upgrade", or name only the other machines`, name)
 		}
@@ -39,6 +47,8 @@ func patchStart(o *op, c *commandpb.PatchStart) (*commandpb.Result, error) {
 		StageAt:   o.now,
 		Pending:   slices.Compact(slices.Sorted(slices.Values(c.GetNames()))),
 		Failure:   o.PatchFailure(),
+
+		RebootOnly: rebootOnly,
 	})
 	return done(c.GetId()), nil
 }
@@ -86,11 +96,15 @@ func fitDrainToStage(o *op, round *machinepb.PatchRound) error {
 	}
 	m := proto.CloneOf(o.Machine(round.GetMachine()))
 	drain := m.GetDrain()
-	if !drain.GetPatch() || round.GetStage() == machinepb.PatchRound_STAGE_INSTALLING {
+	isOwn := drain.GetPatch() || (round.GetRebootOnly() && drain != nil && drain.GetId() == round.GetDrainId())
+	if !isOwn || round.GetStage() == machinepb.PatchRound_STAGE_INSTALLING {
 		return nil
 	}
+	movesBack := round.GetStage() == machinepb.PatchRound_STAGE_MOVING_BACK
 	switch {
-	case round.Runs(): // The updates are installed, so the machine may reboot.
+	case movesBack && drain.GetPhase() == drained:
+		return errs.New(errs.StaleAttempt, "machine %s has been drained in the meantime", m.GetName())
+	case round.Runs() && !movesBack: // The updates are installed, so the machine may reboot.
 	case drain.Installs(), drain.GetStays():
 		drain.Reason = forManual
 		drain.Stays = false
@@ -111,6 +125,9 @@ func drainForPatch(o *op, round *machinepb.PatchRound) error {
 	if holder := o.DrainBeforePatch(old.GetName()); holder != nil {
 		return errs.New(errs.StaleAttempt, "machine %s %s", holder.GetName(), describeDrain(holder.GetDrain()))
 	}
+	if round.GetRebootOnly() && old.GetDrain() != nil {
+		return errs.New(errs.StaleAttempt, "machine %s %s", old.GetName(), describeDrain(old.GetDrain()))
+	}
 	m := proto.CloneOf(old)
 	m.Drain = &machinepb.Drain{
 		Id:        round.GetDrainId(),
@@ -120,7 +137,7 @@ func drainForPatch(o *op, round *machinepb.PatchRound) error {
 		StartedAt: o.now,
 		PhaseAt:   o.now,
 		Force:     round.GetForce(),
-		Patch:     true,
+		Patch:     !round.GetRebootOnly(),
 	}
 	m.Drain.Postponed = m.GetDrain().GetPhase() == draining && isPostponed(o, m)
 	state.Put(o.WriteTx, m)

@@ -74,11 +74,16 @@ func (s *drainSession) follower(name string) *procedure.Follower {
 }
 
 func (s *drainSession) list(ctx context.Context) ([]*machinepb.Status, error) {
+	cluster, err := s.listCluster(ctx)
+	return cluster.GetMachines(), err
+}
+
+func (s *drainSession) listCluster(ctx context.Context) (*machinepb.ListResponse, error) {
 	reply, err := s.api.List(ctx, &machinepb.ListRequest{})
 	if err != nil {
 		return nil, procedure.ExplainOldServers("list the machines", err)
 	}
-	return reply.GetMachines(), nil
+	return reply, nil
 }
 
 // phase returns the context for waiting for one phase of a drain.

@@ -19,7 +19,8 @@ import (
 
 const patchHelp = `For one machine after the other, the cluster drains it, installs all updates with APT, reboots it, and
 runs the trial. It skips a machine that needs neither updates nor a reboot. It stops at the first machine that fails,
-which stays drained and comes first next time. Waypoint's own package, and those that you hold or pin, stay as they are.
+which stays drained and comes first next time. If an app does not start on another machine, the round moves it back and
+stops. Waypoint's own package, and those that you hold or pin, stay as they are.
 
 The cluster goes on if the command is interrupted. Without arguments, the command follows the current round, or shows
 how the last one has ended. "waypoint machine settings -patch-window" starts a round every week.`
@@ -105,10 +106,10 @@ func (s *drainSession) followPatch(ctx context.Context) (*machinepb.PatchRound, 
 				fmt.Fprintln(s.out, line)
 			}
 		case last == "", ctx.Err() == nil && !procedure.IsUnanswered(err):
-			return nil, fmt.Errorf("follow the patching: %w", err)
+			return nil, fmt.Errorf("follow the round: %w", err)
 		}
 	}
-	fmt.Fprintln(s.env.Stderr, `The cluster goes on patching. To end that, run "waypoint machine patch -cancel".`)
+	fmt.Fprintln(s.env.Stderr, `The cluster goes on with the round. To end it, run "waypoint machine patch -cancel".`)
 	return nil, ctx.Err()
 }
 
@@ -121,7 +122,15 @@ func describePatch(cluster *machinepb.ListResponse) string {
 		return "Waiting: " + cmp.Or(round.GetWaiting(), "the leader chooses the next machine")
 	case machinepb.PatchRound_STAGE_SPREADING:
 		return "Spreading the volumes over the machines"
+	case machinepb.PatchRound_STAGE_MOVING_BACK:
+		return round.GetAppsFrom() + ": getting its apps back, because " + round.GetError()
 	case machinepb.PatchRound_STAGE_TRIAL:
+		if round.GetUnreadySince() != nil {
+			return name + ": waiting for its apps to be ready"
+		}
+		if round.GetRebootOnly() {
+			return name + ": rebooted"
+		}
 		return name + ": running the trial"
 	}
 	drain := prepare.StatusOfMachine(cluster.GetMachines(), name).GetMachine().GetDrain()
@@ -140,12 +149,18 @@ func (s *drainSession) showPatch(round *machinepb.PatchRound, isOwn bool) error 
 		names := func(all ...string) string { return cmp.Or(strings.Trim(strings.Join(all, ", "), ", "), "none") }
 		fields := &output.Fields{}
 		fields.Add("Started", round.GetStartedAt().AsTime().Format("2006-01-02 15:04 UTC"))
-		fields.Add("Patched", names(round.GetPatched()...))
-		fields.Add("Up to date", names(round.GetUpToDate()...))
+		if round.GetRebootOnly() {
+			fields.Add("Rebooted", names(round.GetPatched()...))
+		} else {
+			fields.Add("Patched", names(round.GetPatched()...))
+			fields.Add("Up to date", names(round.GetUpToDate()...))
+		}
 		fields.Add("Unfinished", names(append([]string{round.GetMachine()}, round.GetPending()...)...))
 		return fields.Write(w, "")
 	})
 	switch {
+	case round.GetError() != "" && round.GetRebootOnly():
+		return errRebootsStopped(round)
 	case round.GetError() != "":
 		return errs.New(errs.Conflict, "patching has stopped: %s\n"+
 			`Remove the cause, and run "waypoint machine patch -all"`, round.GetError())

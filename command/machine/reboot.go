@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
@@ -14,19 +13,18 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/pace"
 )
 
-// rebootSettleLimit is how long the cluster may take after a machine has resumed until it can spare the next one.
-const rebootSettleLimit = time.Minute
+const rebootHelp = `It drains a machine, reboots it, and waits until it has its work back. It refuses to begin if something
+would stop. A machine that was drained before stays drained. Without -timeout, it waits up to 10 minutes for the drain
+of a single machine, and as long for that machine to return.
 
-const rebootHelp = `It drains each machine, reboots it, and waits until it has its work back before it begins with the
-next one. The leader comes last. It refuses to begin if something would stop, and it stops at the first machine that
-does not come back healthy. A machine that was drained before stays drained. With -all or several names, it ends by
-spreading the volumes with copies over the machines, with as few moves as it can.
+With -all or several names, the cluster takes the machines through a round of patching that installs nothing. The
+leader comes last. The round stops at the first machine that does not come back healthy. If an app does not start on
+another machine, the round moves it back and stops. At the end, it spreads the volumes with copies over the machines.
 
-If the command is interrupted, the cluster finishes the current machine, and no other machine is rebooted. The command
-then says how to go on. Without -timeout, it waits up to 10 minutes for a drain, and as long for a machine to return.`
+The cluster goes on if the command is interrupted. Repeat the command to follow the round again, or end the round with
+"waypoint machine patch -cancel".`
 
 // rebootOptions are the flags and arguments of "machine reboot".
 type rebootOptions struct {
@@ -75,34 +73,73 @@ type reboots struct {
 }
 
 func (r *reboots) run(ctx context.Context) error {
-	machines, err := r.list(ctx)
+	cluster, err := r.listCluster(ctx)
 	if err != nil {
 		return err
 	}
-	r.pending, err = r.opts.choose(machines)
+	r.pending, err = r.opts.choose(cluster.GetMachines())
 	if err != nil {
 		return err
 	}
-	if err := r.continueEarlier(ctx, machines); err != nil {
+	isSeries := r.opts.all || len(r.opts.names) > 1
+	if round := cluster.GetPatchRound(); isSeries && round.Runs() && round.GetRebootOnly() {
+		if !includes(round, r.pending) {
+			return errs.New(errs.Conflict, `other machines are being rebooted: "waypoint machine patch" follows that`)
+		}
+		fmt.Fprintln(r.out, "A round of reboots has begun already.")
+		return r.followRound(ctx)
+	}
+	if err := r.continueEarlier(ctx, cluster.GetMachines()); err != nil {
 		return r.stopped(err)
 	}
 	if err := r.checkPending(ctx); err != nil {
 		return err
 	}
-	for len(r.pending) > 0 {
-		if err := r.rebootNext(ctx); err != nil {
-			return r.stopped(err)
+	if isSeries && len(r.pending) > 0 {
+		_, err := r.api.Reboot(ctx, &machinepb.RebootRequest{Names: r.pending, Force: r.opts.force})
+		if err == nil {
+			return r.followRound(ctx)
+		}
+		if !errs.Is(err, errs.Unimplemented) {
+			return err
 		}
 	}
-	// The machine that was rebooted last writes to no volume now.
-	isSeries := len(r.rebooted) > 1 || (r.opts.all && len(r.rebooted) > 0)
-	if isSeries {
-		if err := r.spreadWriters(ctx); err != nil {
-			return fmt.Errorf(`the machines have rebooted, but their volumes are not spread `+
-				`(see "waypoint volume list"): %w`, err)
-		}
+	if err := r.rebootDirectly(ctx); err != nil {
+		return err
 	}
 	return r.showResult(ctx)
+}
+
+// includes reports whether a round has all of the named machines.
+func includes(round *machinepb.PatchRound, names []string) bool {
+	all := slices.Concat(round.GetPatched(), []string{round.GetMachine()}, round.GetPending())
+	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(all, name) })
+}
+
+// followRound follows the round of reboots, and returns an error unless the round has rebooted the pending machines.
+func (r *reboots) followRound(ctx context.Context) error {
+	round, err := r.followPatch(ctx)
+	if err != nil {
+		return err
+	}
+	if round.GetError() != "" || !round.GetRebootOnly() || len(round.GetPending()) > 0 {
+		return errRebootsStopped(round)
+	}
+	r.rebooted = append(r.rebooted, round.GetPatched()...)
+	return r.showResult(ctx)
+}
+
+func errRebootsStopped(round *machinepb.PatchRound) error {
+	if !round.GetRebootOnly() {
+		return errs.New(errs.Conflict, `another round has followed the reboots: see "waypoint machine list"`)
+	}
+	reason := cmp.Or(round.GetError(), "somebody has canceled the round")
+	left := strings.TrimSpace(round.GetMachine() + " " + strings.Join(round.GetPending(), " "))
+	if left == "" {
+		return errs.New(errs.Conflict, "all machines have rebooted, but %s", reason)
+	}
+	return errs.New(errs.Conflict, "the reboots have stopped: %s\n"+
+		`To go on, run "waypoint machine reboot %s"`, reason, left)
 }
 
 // choose returns the names of the machines to reboot, or an error if one of them cannot be rebooted.
@@ -125,173 +162,6 @@ func (o rebootOptions) choose(machines []*machinepb.Status) (chosen []string, er
 		chosen = append(chosen, name)
 	}
 	return chosen, nil
-}
-
-// continueEarlier waits for a machine that an interrupted command has left to the cluster.
-func (r *reboots) continueEarlier(ctx context.Context, machines []*machinepb.Status) error {
-	for _, status := range machines {
-		m := status.GetMachine()
-		name := m.GetName()
-		if !prepare.IsRebooting(m) {
-			continue
-		}
-		isWanted := slices.Contains(r.pending, name)
-		if isWanted && m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINING {
-			return r.reboot(ctx, status) // Repeating the request lets -force reach the drain.
-		}
-		r.pending = slices.DeleteFunc(r.pending, func(other string) bool { return other == name })
-		fmt.Fprintf(r.out, "%s: a reboot has begun already\n", name)
-		return r.awaitReturn(ctx, status, m.GetDrain().GetBootId())
-	}
-	return nil
-}
-
-// checkPending refuses to begin if the command would have to stop halfway.
-func (r *reboots) checkPending(ctx context.Context) error {
-	if r.opts.force || len(r.pending) < 2 {
-		return nil // The cluster checks each machine when its drain begins.
-	}
-	lines, err := r.blockers(ctx, r.pending)
-	if len(lines) == 0 {
-		return err
-	}
-	return errs.New(errs.Conflict, "these reboots would interrupt something:\n  %s\n"+
-		`"waypoint machine check" says what helps, and -force accepts the interruption`, strings.Join(lines, "\n  "))
-}
-
-// rebootNext reboots one of the pending machines. It lists the machines again, because the leader may have changed.
-func (r *reboots) rebootNext(ctx context.Context) error {
-	machines, err := r.list(ctx)
-	if err != nil {
-		return err
-	}
-	status := nextToReboot(machines, r.pending)
-	if status == nil {
-		return errs.New(errs.NotFound, "machine %s was removed in the meantime", r.pending[0])
-	}
-	if len(r.rebooted) > 0 && !r.opts.force {
-		r.awaitSpare(ctx, status.GetMachine().GetName())
-	}
-	return r.reboot(ctx, status)
-}
-
-// nextToReboot returns the pending machine that has been up the longest. The leader comes last, so that the cluster
-// changes its leader only once. A machine that has the lock comes first, because no other machine can be drained.
-func nextToReboot(machines []*machinepb.Status, pending []string) *machinepb.Status {
-	machines = slices.DeleteFunc(slices.Clone(machines), func(s *machinepb.Status) bool {
-		return !slices.Contains(pending, s.GetMachine().GetName())
-	})
-	if len(machines) == 0 {
-		return nil
-	}
-	rank := func(s *machinepb.Status) int {
-		switch {
-		case s.GetMachine().GetDrain() != nil:
-			return 0
-		case slices.Contains(s.GetRoles(), "leader"):
-			return 2
-		}
-		return 1
-	}
-	bootedAt := func(s *machinepb.Status) time.Time { return s.GetMachine().GetFacts().GetBootedAt().AsTime() }
-	return slices.MinFunc(machines, func(a, b *machinepb.Status) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), bootedAt(a).Compare(bootedAt(b)))
-	})
-}
-
-// awaitSpare waits a while for the check to allow a machine's drain. If the check does not, the drain says why.
-func (r *reboots) awaitSpare(ctx context.Context, name string) {
-	ctx, cancel := context.WithTimeout(ctx, rebootSettleLimit)
-	defer cancel()
-	for range pace.Attempts(ctx, time.Second) {
-		lines, err := r.blockers(ctx, []string{name})
-		if err == nil && len(lines) == 0 {
-			return
-		}
-	}
-}
-
-// reboot drains a machine for a reboot, and waits until the machine is back.
-func (r *reboots) reboot(ctx context.Context, before *machinepb.Status) error {
-	name := before.GetMachine().GetName()
-	r.pending = slices.DeleteFunc(r.pending, func(other string) bool { return other == name })
-	fmt.Fprintf(r.out, "%s: draining\n", name)
-	req := &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_REBOOT, Force: r.opts.force}
-	if err := r.drain(ctx, req); err != nil {
-		if errs.Is(err, errs.Conflict) {
-			r.pending = append(r.pending, name)
-		}
-		return err
-	}
-	return r.awaitReturn(ctx, before, before.GetMachine().GetFacts().GetBootId())
-}
-
-// awaitReturn waits until a machine has left a boot, and is as healthy as before.
-func (r *reboots) awaitReturn(ctx context.Context, before *machinepb.Status, bootID string) error {
-	name := before.GetMachine().GetName()
-	ctx, cancel := r.phase(ctx)
-	defer cancel()
-	var staysDrained bool
-	err := r.follower(name).Await(ctx, name, "is not back yet", func(m *machinepb.Machine) (bool, error) {
-		drain := m.GetDrain()
-		if m.GetFacts().GetBootId() == bootID {
-			if drain == nil {
-				return false, errs.New(errs.Conflict, "machine %s was resumed before it has rebooted", name)
-			}
-			return false, nil
-		}
-		isManual := drain.GetReason() == machinepb.Drain_REASON_MANUAL
-		staysDrained = isManual && drain.GetPhase() == machinepb.Drain_PHASE_DRAINED
-		return drain == nil || staysDrained, nil
-	})
-	if err == nil && !staysDrained && len(before.GetProblems()) == 0 {
-		err = r.awaitHealthy(ctx, name)
-	}
-	if err != nil {
-		return err
-	}
-	r.rebooted = append(r.rebooted, name)
-	if staysDrained {
-		fmt.Fprintf(r.out, "%s: rebooted, and still drained\n", name)
-	} else {
-		fmt.Fprintf(r.out, "%s: rebooted, and in service\n", name)
-	}
-	return nil
-}
-
-// awaitHealthy returns an error if "waypoint machine list" keeps showing problems of a machine.
-func (r *reboots) awaitHealthy(ctx context.Context, name string) error {
-	deadline := time.Now().Add(rebootSettleLimit)
-	for range pace.Attempts(ctx, time.Second) {
-		machines, err := r.list(ctx)
-		if err != nil {
-			return err
-		}
-		problems := prepare.StatusOfMachine(machines, name).GetProblems()
-		if len(problems) == 0 {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return errs.New(errs.Conflict, "machine %s is back, but not healthy: %s",
-				name, strings.Join(problems, "; "))
-		}
-	}
-	return ctx.Err()
-}
-
-// stopped says how to go on after an error, and returns the error.
-func (r *reboots) stopped(err error) error {
-	nothingBegun := len(r.pending) == len(r.opts.names)
-	if len(r.pending) == 0 || nothingBegun {
-		return err
-	}
-	args := strings.Join(slices.Sorted(slices.Values(r.pending)), " ")
-	if r.opts.force {
-		args = "-force " + args
-	}
-	fmt.Fprintf(r.env.Stderr, "To go on with the other machines, run \"waypoint machine reboot %s\".\n",
-		output.Escape(args))
-	return err
 }
 
 // showResult prints how many machines were rebooted, or these machines as JSON.

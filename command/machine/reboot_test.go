@@ -24,7 +24,7 @@ const (
 )
 
 // drainingCluster has the machines a (the leader), b and c, of which c has been up the longest. Each call of List
-// moves a drain one phase on.
+// moves a drain one phase on. Its servers have release 0.4, and so no rounds of reboots.
 type drainingCluster struct {
 	*clitest.Fixture
 	mu       sync.Mutex
@@ -45,6 +45,7 @@ func newDrainingCluster(t *testing.T) *drainingCluster {
 	c.machines[0].Roles = []string{"leader"}
 	c.Cluster.Answer(drainAPI+"Check", &machinepb.CheckResponse{})
 	c.Cluster.Answer(spreadAPI+"PlanSpread", &copiespb.PlanSpreadResponse{})
+	c.Cluster.Refuse(drainAPI+"Reboot", errs.Unimplemented, "unknown method")
 	c.answer("List", c.list)
 	c.answer("Drain", func(request proto.Message) (proto.Message, error) {
 		req := request.(*machinepb.DrainRequest)
@@ -195,5 +196,58 @@ Rebooted 2 machines.
 `, "machine", "reboot", "b", "c")
 	if looks := c.Cluster.Called(spreadAPI + "Get"); looks != 1 {
 		t.Errorf("the commands have waited for %d moves, want 1", looks)
+	}
+}
+
+// answerWithRound lets the servers start a round of reboots, which is at b for one look, and then has ended like this.
+func (c *drainingCluster) answerWithRound(ended *machinepb.PatchRound) {
+	var rounds []*machinepb.PatchRound
+	ended.RebootOnly, ended.Stage = true, machinepb.PatchRound_STAGE_ENDED
+	c.answer("Reboot", func(proto.Message) (proto.Message, error) {
+		rounds = []*machinepb.PatchRound{{RebootOnly: true, Stage: machinepb.PatchRound_STAGE_TRIAL, Machine: "b"}, ended}
+		return &machinepb.RebootResponse{Round: rounds[0]}, nil
+	})
+	c.answer("List", func(proto.Message) (proto.Message, error) {
+		reply := &machinepb.ListResponse{Machines: c.machines}
+		if len(rounds) > 0 {
+			reply.PatchRound, rounds = rounds[0], rounds[1:]
+		}
+		return reply, nil
+	})
+}
+
+func TestRebootOfAllMachinesIsARoundOfTheLeader(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.answerWithRound(&machinepb.PatchRound{Patched: []string{"b", "c", "a"}})
+	c.Prints("\nb: rebooted\nRebooted 3 machines.\n", "machine", "reboot", "-all", "-force")
+	want := &machinepb.RebootRequest{Names: []string{"a", "b", "c"}, Force: true}
+	if req := c.Cluster.Request(drainAPI + "Reboot"); !proto.Equal(req, want) {
+		t.Errorf("the request is %v", req)
+	}
+	c.wantDrained()
+}
+
+func TestRebootSaysHowToGoOnAfterItsRoundHasStopped(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.answerWithRound(&machinepb.PatchRound{Patched: []string{"b"}, Machine: "c", Pending: []string{"a"}, Error: "no runner"})
+	_, stderr := c.Exits(cli.ExitFailure, "machine", "reboot", "-all")
+	if !strings.Contains(stderr, "no runner") || !strings.Contains(stderr, `run "waypoint machine reboot c a"`) {
+		t.Error(stderr)
+	}
+}
+
+func TestRepeatedRebootFollowsTheRoundThatHasBegun(t *testing.T) {
+	c := newDrainingCluster(t)
+	round := &machinepb.PatchRound{RebootOnly: true, Stage: machinepb.PatchRound_STAGE_WAITING, Patched: []string{"b", "c"}}
+	c.Cluster.Answer(drainAPI+"List", &machinepb.ListResponse{Machines: c.machines, PatchRound: round})
+	c.Fails(cli.ExitFailure, "other machines are being rebooted", "machine", "reboot", "-all")
+	c.answer("List", func(proto.Message) (proto.Message, error) {
+		reply := &machinepb.ListResponse{Machines: c.machines, PatchRound: proto.CloneOf(round)}
+		round.Stage = machinepb.PatchRound_STAGE_ENDED
+		return reply, nil
+	})
+	c.Prints("\nA round of reboots has begun already.\nRebooted 2 machines.\n", "machine", "reboot", "b", "c")
+	if c.Cluster.Called(drainAPI+"Reboot") > 0 {
+		t.Error("the command has asked for another round")
 	}
 }

@@ -14,7 +14,7 @@ import (
 const movePoll = 250 * time.Millisecond
 
 // spreadWriters moves volumes until the machines write to about as many each. It moves one group at a time, so that
-// apps do not slow each other's starts.
+// apps do not slow each other's starts. It is for servers of release 0.4, since newer ones do that in their round.
 func (s *drainSession) spreadWriters(ctx context.Context) error {
 	api := copiespb.NewCopiesServiceClient(s.cc)
 	plan, err := api.PlanSpread(ctx, &copiespb.PlanSpreadRequest{})

@@ -70,9 +70,7 @@ func (tx *Tx) Replaced(instance *deploymentpb.Instance) bool {
 	}
 	var elsewhere uint32
 	for _, other := range tx.InstancesOfDeployment(instance.GetDeploymentId()) {
-		attached := other.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-		ready := attached && other.GetPhase().Available() && !other.GetAskedToEnd()
-		if ready && other.GetMachine() != instance.GetMachine() {
+		if isAvailable(other) && other.GetMachine() != instance.GetMachine() {
 			elsewhere++
 		}
 	}

@@ -188,3 +188,22 @@ func TestReportRefusesAKeyOfAnotherLength(t *testing.T) {
 	_, err := s.as(s.Machine("a", "192.0.2.1")).Report(t.Context(), &machinepb.ReportRequest{Facts: facts})
 	rpctest.WantError(t, err, errs.Invalid, "31 bytes")
 }
+
+func TestRebootStartsARoundUnlessAMachineStaysDrained(t *testing.T) {
+	s := serveMachines(t)
+	s.Machine("a", "192.0.2.1")
+	s.Report("a", &machinepb.Facts{BootId: "first"})
+	_, err := s.admin.Drain(t.Context(), &machinepb.DrainRequest{Name: "a", Reason: machinepb.Drain_REASON_MANUAL, Force: true})
+	must.NoError(t, err)
+	req := &machinepb.RebootRequest{Names: []string{"a"}, Force: true}
+	_, err = s.admin.Reboot(t.Context(), req)
+	rpctest.WantError(t, err, errs.Conflict, "waypoint machine resume a")
+
+	_, err = s.admin.Resume(t.Context(), &machinepb.ResumeRequest{Name: "a"})
+	must.NoError(t, err)
+	reply, err := s.admin.Reboot(t.Context(), req)
+	must.NoError(t, err)
+	if round := reply.GetRound(); !round.Runs() || !round.GetRebootOnly() || !round.GetForce() {
+		t.Errorf("the round is %v", round)
+	}
+}

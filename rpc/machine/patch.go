@@ -27,6 +27,31 @@ func (s *Service) Patch(ctx context.Context, req *machinepb.PatchRequest) (*mach
 	return &machinepb.PatchResponse{Round: rows.GetPatchRound()}, nil
 }
 
+// Reboot starts a round that installs nothing.
+func (h handlers) Reboot(ctx context.Context, req *machinepb.RebootRequest) (*machinepb.RebootResponse, error) {
+	tx, err := h.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if tx.Meta().NodeVersion < 7 { // Older servers would install updates.
+		return nil, errs.New(errs.Unimplemented, `a round of reboots needs release 0.5 on all servers`)
+	}
+	holder := tx.MachineWithDrain()
+	if drain := holder.GetDrain(); tx.Drained(holder.GetName()) && drain.GetReason() == machinepb.Drain_REASON_MANUAL {
+		return nil, errs.New(errs.Conflict, "machine %s is drained, and only one machine is drained at a time: "+
+			`run "waypoint machine resume %[1]s" first, or reboot only that machine`, holder.GetName())
+	}
+	if err := h.checkPatch(ctx, &machinepb.PatchRequest{Names: req.GetNames(), Force: req.GetForce()}); err != nil {
+		return nil, err
+	}
+	start := &commandpb.PatchStart{Id: call.ID(ctx, 0), Names: req.GetNames(), Force: req.GetForce(), RebootOnly: true}
+	rows, err := h.cfg.State.Write(ctx, &commandpb.Command_PatchStart{PatchStart: start})
+	if err != nil {
+		return nil, err
+	}
+	return &machinepb.RebootResponse{Round: rows.GetPatchRound()}, nil
+}
+
 // checkPatch refuses a round that would have to stop halfway.
 func (s *Service) checkPatch(ctx context.Context, req *machinepb.PatchRequest) error {
 	tx, err := s.cfg.State.Read(ctx)

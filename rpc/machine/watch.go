@@ -102,7 +102,8 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 	response.MachineAddrs = machineAddrs(tx)
 	response.ServerPorts = serverPorts(tx, response.GetServerAddrs())
 	response.KeepOffline = tx.For(access.Everything()).HasOffline()
-	if round := tx.PatchRound(); round.Runs() && slices.Contains(round.GetPending(), own.GetName()) {
+	round := tx.PatchRound()
+	if round.Runs() && !round.GetRebootOnly() && slices.Contains(round.GetPending(), own.GetName()) {
 		response.PatchRoundId = round.GetId()
 	}
 	var deposed []string

@@ -135,3 +135,33 @@ func awaitInStatus(l *Lab, text string) {
 		return nil
 	})
 }
+
+// choosyImage runs only on the machine on which it has first started, as if the others had a kernel that it cannot use.
+// It knows that machine by the device of its store.
+const choosyImage = `FROM busybox
+CMD device=$(grep ' /data ' /proc/mounts | cut -d ' ' -f 1) && \
+    { [ -e /data/index.html ] || echo "$device" >/data/index.html; } && \
+    grep -qx "$device" /data/index.html && exec httpd -f -p "$PORT" -h /data
+`
+
+func TestARoundMovesBackAnAppThatDoesNotStartElsewhere(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	upIn(l, "choosy", map[string]string{"Dockerfile": choosyImage, "waypoint.hcl": fmt.Sprintf(notesProject, "choosy", "", "")})
+	home := l.Machine(awaitVolumes(l, "choosy", isWhole).GetWriter())
+	l.Until(recovery, func() error { return l.wantOutput(``, "machine", "check") })
+	boot := home.BootID()
+
+	t.Log("The round outlives the command that has started it.")
+	interrupted := l.Laptop("timeout", "--foreground", "--signal=INT", "10", "waypoint", "machine", "reboot", "-all")
+	harness.Prints(t, interrupted, 124, "The cluster goes on")
+	harness.Prints(t, l.Laptop("waypoint", "machine", "patch"), 1, "it was moved back, and is ready there")
+
+	if page, err := l.Get(urlOf("choosy")); err != nil || !strings.Contains(page, "/dev/") {
+		t.Errorf("the app answers %q, %v", page, err)
+	}
+	if home.BootID() != boot {
+		t.Error("the app's machine has rebooted")
+	}
+	awaitInStatus(l, "The reboots of the machines have stopped")
+}

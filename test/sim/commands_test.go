@@ -202,6 +202,25 @@ func runMachineReboot(p *process, s *site) {
 	}
 }
 
+func runMachineRebootAll(p *process, _ *site) {
+	boots := map[string]int{}
+	for _, m := range p.machines {
+		boots[m.name] = m.boots
+	}
+	start := &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}, RebootOnly: true}
+	ask(p, start)
+	p.waitUntil(patience, func() bool { return !p.tx.PatchRound().Runs() })
+	round := p.tx.PatchRound()
+	if round.GetId() != start.GetId() || len(round.GetPatched()) < len(boots) {
+		fail("not all machines have rebooted: %s", round.GetError())
+	}
+	for _, m := range p.machines {
+		if m.boots == boots[m.name] {
+			p.violate("round %s has passed machine %s without a reboot", round.GetId(), m.name)
+		}
+	}
+}
+
 func runMachinePatch(p *process, _ *site) {
 	ask(p, &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}})
 	p.waitUntil(patience, func() bool { return !p.tx.PatchRound().Runs() })

@@ -141,6 +141,9 @@ func (m *machine) reportFacts() bool {
 	case round.Runs() && m.packages.GetRoundId() != round.GetId():
 		m.packages = &machinepb.Packages{RoundId: round.GetId(), Updates: uint32(m.w.random.IntN(2))}
 	case row.GetDrain().Installs() && m.packages.GetDrainId() != row.GetDrain().GetId():
+		if round.Runs() && round.GetRebootOnly() {
+			m.w.violate("machine %s installs updates in a round of reboots", m.name)
+		}
 		m.packages = &machinepb.Packages{RoundId: round.GetId(), DrainId: row.GetDrain().GetId(), CheckedAt: timestamppb.Now()}
 		if m.w.breaks(0.2) {
 			m.packages.InstallError = "the package manager has failed"

@@ -52,6 +52,7 @@ func userCommands() []userCommand {
 		{"database destroy", 2, runDatabaseDestroy},
 		{"machine drain", 1, runMachineDrain},
 		{"machine reboot", 2, runMachineReboot},
+		{"machine reboot -all", 1, runMachineRebootAll},
 		{"machine patch", 1, runMachinePatch},
 		{"job cancel", 3, runJobCancel},
 	}

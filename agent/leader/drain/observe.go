@@ -38,6 +38,7 @@ type view struct {
 	work      []string // the jobs and scheduled commands that run on the machine, or that change data there
 	databases []string // what its members of databases must still do in the current phase
 	volumes   []string // what its volumes with copies must still do in the current phase
+	apps      []string // the apps that its round has moved, and that are not ready elsewhere yet
 	rejoining []string // its members that should not be stopped just now
 }
 
@@ -79,6 +80,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 			v.work = append(v.work, runningCommands(tx, name)...)
 			v.databases = members.Leaving(tx, name, v.now)
 			v.volumes = leavingVolumes(tx, name)
+			v.apps = movedApps(tx, m, v.now)
 			v.rejoining = members.Rejoining(tx, name, v.now)
 		}
 		if node := v.server.node; node != nil {
@@ -94,6 +96,18 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		v.hasServices = lacksShare(m) && len(tx.Deployments(nil, false, 1)) > 0
 	}
 	return v, err
+}
+
+// movedApps describes the apps that the drain of a round waits for, so that the round can still move them back.
+func movedApps(tx *state.Tx, m *machinepb.Machine, now time.Time) (lines []string) {
+	round, drain := tx.PatchRound(), m.GetDrain()
+	if round.GetStage() != machinepb.PatchRound_STAGE_DRAINING || round.GetDrainId() != drain.GetId() || drain.GetForce() {
+		return nil
+	}
+	for _, app := range tx.UnreadyApps(round.GetApps(), m.GetName(), now) {
+		lines = append(lines, fmt.Sprintf("app %s/%s to be ready on another machine", app.GetProject(), app.GetApp()))
+	}
+	return lines
 }
 
 // jobsAbout returns the jobs for view.jobs, and the value of view.paused.

@@ -120,6 +120,7 @@ func (v view) draining() (s steps) {
 	if patient && (s.drainServer || v.server.isDrained()) {
 		s.waiting = append(s.waiting, v.server.remaining()...)
 	}
+	s.waiting = append(s.waiting, v.apps...)
 	s.done = len(s.waiting) == 0
 	return s
 }

@@ -24,17 +24,27 @@ const (
 
 // awaitDrain waits until the machine is drained. Nothing is installed yet, so a failure ends only this round.
 func (s *step) awaitDrain() {
-	name := s.round.GetMachine()
+	r := s.round
+	name := r.GetMachine()
 	drain := s.tx.Machine(name).GetDrain()
+	isOwn := drain.GetId() == r.GetDrainId() && drain.GetReason() == machinepb.Drain_REASON_REBOOT
+	isDraining := isOwn && drain.GetPhase() == machinepb.Drain_PHASE_DRAINING
 	switch {
 	case drain.Installs():
-		s.round.Stage = machinepb.PatchRound_STAGE_INSTALLING
-	case !drain.GetPatch(), drain.GetReason() != machinepb.Drain_REASON_REBOOT,
-		drain.GetPhase() != machinepb.Drain_PHASE_DRAINING:
+		r.Stage = machinepb.PatchRound_STAGE_INSTALLING
+	case r.GetRebootOnly() && !isDraining:
+		r.Stage = machinepb.PatchRound_STAGE_REBOOTING
+	case !isDraining:
 		s.end("machine " + name + " was resumed or has restarted before it was patched")
-	case s.lasts(drainLimit):
+	case s.lasts(drainLimit) && r.GetUnreadySince() == nil:
 		s.end("machine " + name + " is not drained after " + amount.Span(drainLimit) + waitsFor(drain))
+	case !drain.GetForce() && !drain.GetPostponed():
+		if _, failure := s.awaitApps(); failure != "" {
+			s.beginMovingBack(failure)
+		}
+		return
 	}
+	r.UnreadySince = nil
 }
 
 // awaitInstallation lets the machine reboot once its new packages have passed a trial, while it is still drained.
@@ -57,25 +67,35 @@ func (s *step) awaitInstallation(ctx context.Context) {
 
 // awaitReturn waits until the machine has its work back, or an admin keeps it drained in its new boot.
 func (s *step) awaitReturn(ctx context.Context) {
-	drain := s.tx.Machine(s.round.GetMachine()).GetDrain()
+	m := s.tx.Machine(s.round.GetMachine())
+	drain := m.GetDrain()
+	isOver := drain == nil || drain.GetReason() == machinepb.Drain_REASON_MANUAL
 	switch {
-	case drain == nil, drain.GetReason() == machinepb.Drain_REASON_MANUAL:
+	case isOver && s.round.GetRebootOnly() && m.GetFacts().GetBootId() == s.round.GetBootId():
+		s.end("machine " + m.GetName() + " was resumed before it has rebooted")
+	case isOver:
 		s.round.Stage = machinepb.PatchRound_STAGE_TRIAL
 	case s.lasts(returnLimit):
 		s.fail(ctx, "it is not back after "+amount.Span(returnLimit)+waitsFor(drain))
 	}
 }
 
-// finishMachine runs the trial with the new kernel, and with the machine in the swarm's networks.
+// finishMachine waits for the machine's apps, some of which may have stayed on it. It then runs the trial with the new
+// kernel, and with the machine in the swarm's networks.
 func (s *step) finishMachine(ctx context.Context) {
 	r := s.round
-	if !s.passesTrial(ctx, r.GetStageAt().AsTime()) {
+	ready, failure := s.awaitApps()
+	if failure != "" {
+		s.stopAt(r.GetMachine(), failure+" since the reboot of machine "+r.GetMachine())
+	}
+	if !ready || !s.passesTrial(ctx, r.GetStageAt().AsTime()) {
 		return
 	}
 	failed := r.GetFailure().GetMachine()
-	if failed == r.GetMachine() || s.tx.Machine(failed) == nil {
+	if !r.GetRebootOnly() && (failed == r.GetMachine() || s.tx.Machine(failed) == nil) {
 		r.Failure = nil
 	}
+	s.watchApps("", nil)
 	r.Patched = append(r.Patched, r.GetMachine())
 	r.Machine = ""
 	r.DrainId = ""
@@ -84,6 +104,9 @@ func (s *step) finishMachine(ctx context.Context) {
 
 // passesTrial runs the trial, and fails the round if the machine has had enough time since its last change.
 func (s *step) passesTrial(ctx context.Context, changedAt time.Time) bool {
+	if s.round.GetRebootOnly() {
+		return s.isHealthy(ctx)
+	}
 	err := s.Trial(ctx, s.round.GetMachine())
 	if err != nil && (s.now.Sub(changedAt) > trialPatience || s.lasts(installLimit)) {
 		s.fail(ctx, "the trial has failed: "+err.Error())
@@ -91,13 +114,30 @@ func (s *step) passesTrial(ctx context.Context, changedAt time.Time) bool {
 	return err == nil
 }
 
+// isHealthy takes the place of the trial after a mere reboot. It fails the round if the machine keeps having problems,
+// and had none before.
+func (s *step) isHealthy(ctx context.Context) bool {
+	name := s.round.GetMachine()
+	if s.round.GetHadProblems() || s.tx.Drained(name) {
+		return true
+	}
+	cluster, err := s.List(ctx, &machinepb.ListRequest{})
+	problems := problemsOf(cluster, name)
+	if err != nil {
+		problems = []string{"the machines cannot be listed: " + err.Error()}
+	}
+	if len(problems) > 0 && s.lasts(trialPatience) {
+		s.fail(ctx, "it is back, but not healthy: "+strings.Join(problems, "; "))
+	}
+	return len(problems) == 0
+}
+
 // fail ends the round at a machine that updates may have broken. The state machine keeps a machine drained that has
-// not rebooted. Any other one is drained again, unless that would interrupt something.
+// not rebooted. Any other one is drained again, unless that would interrupt something or nothing was installed.
 func (s *step) fail(ctx context.Context, reason string) {
 	name := s.round.GetMachine()
-	s.end("machine " + name + ": " + reason)
-	s.round.Failure = &machinepb.PatchFailure{Machine: name, Reason: s.round.GetError()}
-	if s.tx.Machine(name).GetDrain().GetPatch() {
+	s.stopAt(name, "machine "+name+": "+reason)
+	if s.round.GetRebootOnly() || s.tx.Machine(name).GetDrain().GetPatch() {
 		return
 	}
 	cluster, err := s.List(ctx, &machinepb.ListRequest{Check: true})

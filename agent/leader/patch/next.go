@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"waypoint/api/commandpb"
-	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/ids"
 	"waypoint/rpc/diagnosis/check"
@@ -53,6 +51,8 @@ func (s *step) takeNext(ctx context.Context) (obstacle string) {
 	facts := s.tx.Machine(name).GetFacts()
 	packages := facts.GetPackages()
 	switch {
+	case r.GetRebootOnly():
+		return s.beginDrain(cluster, name)
 	case packages.GetRoundId() != r.GetId():
 		return "machine " + name + " has not looked for updates yet"
 	case packages.GetCheckError() != "":
@@ -63,17 +63,37 @@ func (s *step) takeNext(ctx context.Context) (obstacle string) {
 		return obstacle
 	case packages.GetUpdates() == 0 && !facts.GetRebootRequired() && r.GetFailure().GetMachine() != name:
 		r.UpToDate = append(r.UpToDate, name)
-	default:
-		obstacle = s.obstacleToDrain(cluster, name)
-		if obstacle != "" {
-			return obstacle
-		}
-		r.Stage = machinepb.PatchRound_STAGE_DRAINING
-		r.Machine = name
-		r.DrainId = ids.New()
+		r.Pending = slices.DeleteFunc(r.Pending, func(other string) bool { return other == name })
+		return ""
 	}
+	return s.beginDrain(cluster, name)
+}
+
+// beginDrain makes a pending machine the current one, or returns why it cannot.
+func (s *step) beginDrain(cluster *machinepb.ListResponse, name string) (obstacle string) {
+	if obstacle := s.obstacleToDrain(cluster, name); obstacle != "" {
+		return obstacle
+	}
+	r := s.round
+	r.Stage = machinepb.PatchRound_STAGE_DRAINING
+	r.Machine = name
+	r.DrainId = ids.New()
 	r.Pending = slices.DeleteFunc(r.Pending, func(other string) bool { return other == name })
+	if r.GetRebootOnly() {
+		r.BootId = s.tx.Machine(name).GetFacts().GetBootId()
+		r.HadProblems = len(problemsOf(cluster, name)) > 0
+	}
+	s.watchApps(name, s.tx.AppsReadyOn(name))
 	return ""
+}
+
+func problemsOf(cluster *machinepb.ListResponse, name string) []string {
+	for _, status := range cluster.GetMachines() {
+		if status.GetMachine().GetName() == name {
+			return status.GetProblems()
+		}
+	}
+	return nil
 }
 
 // chooseNext returns a pending machine. One that has failed comes first, so that its updates break no second machine.
@@ -95,7 +115,11 @@ func (s *step) chooseNext(cluster *machinepb.ListResponse) string {
 // obstacleToDrain says why the cluster cannot spare a machine now. A window asks for more than an admin's command,
 // because nobody is watching.
 func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) string {
-	if holder := s.tx.DrainBeforePatch(name); holder != nil {
+	holder := s.tx.DrainBeforePatch(name)
+	if s.round.GetRebootOnly() {
+		holder = s.tx.MachineWithDrain() // A reboot does not repair a machine that patching has left drained.
+	}
+	if holder != nil {
 		return "machine " + holder.GetName() + " is drained"
 	}
 	if s.round.GetForce() || s.tx.Machine(name).GetDrain() != nil {
@@ -130,19 +154,23 @@ func interruption(result *machinepb.CheckResponse, name string) string {
 
 // spreadWriters moves one group of volumes at a time, because the machine that was patched last writes to none.
 func (s *step) spreadWriters() {
-	isMoving := func(v *copiespb.Volume) bool { return v.GetPhase() != copiespb.Volume_PHASE_ACTIVE && !v.GetRemoved() }
+	r := s.round
+	ready, failure := s.awaitApps()
 	moves := s.tx.SpreadWriters()
+	isBusy := slices.ContainsFunc(s.tx.AllCopies(), isMoving)
+	isSeries := len(r.GetPatched()) > 1 || r.GetRebootOnly()
 	switch {
-	case len(s.round.GetPatched()) < 2, s.round.GetCanceled(), s.lasts(spreadLimit):
+	case failure != "":
+		s.beginMovingBack(failure)
+	case !ready, isBusy && len(r.GetApps()) > 0 && !s.lasts(spreadLimit+startLimit):
+	case !isSeries, r.GetCanceled(), s.lasts(spreadLimit):
 		s.end("")
-	case slices.ContainsFunc(s.tx.AllCopies(), isMoving):
+	case isBusy:
 	case len(moves) == 0:
 		s.end("")
 	default:
-		v := moves[0].Group[0]
-		move := &copiespb.MoveRequest{
-			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: v.GetName(), To: moves[0].To, Spreads: true,
-		}
-		s.commands = append(s.commands, &commandpb.Command_CopiesMove{CopiesMove: &commandpb.CopiesMove{Request: move}})
+		group := moves[0].Group
+		s.watchApps(group[0].GetWriter(), s.appsOf(group))
+		s.move(group[0], moves[0].To, true)
 	}
 }

@@ -1,5 +1,6 @@
 // Package patch takes machines through a round of patching, one after the other, and starts a round in the weekly
 // window, as a task of the leader. The round is in the state, so a new leader goes on where the previous one stopped.
+// A round of reboots takes the same steps, but installs nothing.
 //
 // It must not know how a machine is drained, nor how it installs updates.
 package patch
@@ -89,6 +90,8 @@ func (t Task) advance(ctx context.Context, tx *state.Tx, now time.Time) []comman
 		s.finishMachine(ctx)
 	case machinepb.PatchRound_STAGE_SPREADING:
 		s.spreadWriters()
+	case machinepb.PatchRound_STAGE_MOVING_BACK:
+		s.moveBack()
 	}
 	if ctx.Err() != nil {
 		return nil // A trial that the end of the term has interrupted has not failed.
@@ -118,4 +121,13 @@ func (s *step) end(reason string) {
 	const maxReason = 2048
 	s.round.Stage = machinepb.PatchRound_STAGE_ENDED
 	s.round.Error = shorten.Line(reason, maxReason)
+	s.watchApps("", nil)
+}
+
+// stopAt ends the round at a machine. After a round of patching, no window then starts another one.
+func (s *step) stopAt(machine, reason string) {
+	s.end(reason)
+	if !s.round.GetRebootOnly() {
+		s.round.Failure = &machinepb.PatchFailure{Machine: machine, Reason: s.round.GetError()}
+	}
 }

@@ -40,11 +40,20 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T) *cluster {
-	check := &machinepb.CheckResponse{Survives: true}
-	c := &cluster{T: t, Fixture: rpctest.New(t), listed: &machinepb.ListResponse{Check: check}}
+	f := rpctest.New(t)
 	for i, name := range []string{"a", "b", "c"} {
-		c.Machine(name, fmt.Sprint("192.0.2.", i+1))
-		c.Report(name, &machinepb.Facts{BootId: "first", Packages: &machinepb.Packages{Updates: 1}})
+		f.Machine(name, fmt.Sprint("192.0.2.", i+1))
+	}
+	return clusterOf(t, f)
+}
+
+// clusterOf is newCluster for a fixture that has the machines already.
+func clusterOf(t *testing.T, f *rpctest.Fixture) *cluster {
+	check := &machinepb.CheckResponse{Survives: true}
+	c := &cluster{T: t, Fixture: f, listed: &machinepb.ListResponse{Check: check}}
+	for _, name := range []string{"a", "b", "c"} {
+		store := c.row(name).GetFacts().GetStore()
+		c.Report(name, &machinepb.Facts{BootId: "first", Store: store, Packages: &machinepb.Packages{Updates: 1}})
 		c.listed.Machines = append(c.listed.Machines, &machinepb.Status{Machine: c.row(name), Registered: true, Up: true})
 		check.Machines = append(check.Machines, &machinepb.Check{Machine: name})
 	}
@@ -225,4 +234,50 @@ func TestAnInstallationOutlastsResumeAndCancel(t *testing.T) {
 	}
 	c.Do(&commandpb.Command_PatchCancel{PatchCancel: &commandpb.PatchCancel{}})
 	c.wantPatched("b")
+}
+
+func (c *cluster) startReboots() {
+	start := &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}, RebootOnly: true}
+	c.Do(&commandpb.Command_PatchStart{PatchStart: start})
+}
+
+func TestARoundOfRebootsInstallsNothing(t *testing.T) {
+	c := newCluster(t)
+	c.report("b", func(f *machinepb.Facts) { f.Packages.Updates = 0 })
+	c.trial = errors.New("only patching runs the trial")
+	c.startReboots()
+	c.wantPatched("b", "c", "a")
+	for _, m := range c.Store.Read().Machines() {
+		if m.GetFacts().GetBootId() == "first" || m.GetFacts().GetPackages().GetDrainId() != "" {
+			t.Errorf("the machine has not rebooted, or has installed updates: %v", m)
+		}
+	}
+}
+
+func TestARoundOfRebootsStopsAndLeavesTheWindowsAlone(t *testing.T) {
+	for _, f := range []struct {
+		stage  machinepb.PatchRound_Stage
+		reason string
+		cause  func(*cluster)
+	}{
+		{draining, "is not drained", func(c *cluster) { c.ahead = 2 * drainLimit }},
+		{draining, "was resumed before", func(c *cluster) {
+			c.Do(&commandpb.Command_MachineResume{MachineResume: &commandpb.MachineResume{Name: "b"}})
+		}},
+		{trial, "no runner", func(c *cluster) {
+			c.listed.Machines[1].Problems, c.ahead = []string{"no runner"}, 2*trialPatience
+		}},
+	} {
+		c := newCluster(t)
+		c.startReboots()
+		c.runUntil(f.stage)
+		f.cause(c)
+		c.step()
+		c.ahead = 0
+		c.runUntil(ended)
+		r := c.round()
+		if !strings.Contains(r.GetError(), f.reason) || len(r.GetPending()) != 2 || c.row("b").GetDrain() != nil || !c.opensAfter(week) {
+			t.Errorf("%s: the round is %v, and the drain %v", f.reason, r, c.row("b").GetDrain())
+		}
+	}
 }

@@ -62,18 +62,25 @@ func (s *scan) checkPatchRound() {
 		return
 	}
 	s.ended(failedKey, "Patching is no longer stopped", "")
-	if round.GetError() != "" && round.GetWindowEnd() != nil {
-		s.add(&Problem{
-			Key:       windowKey,
-			Kind:      PatchIncomplete,
-			Subject:   named("cluster", ""),
-			Title:     "The last window has not patched all machines",
-			Detail:    round.GetError(),
-			Remedy:    "waypoint machine patch -all",
-			Since:     round.GetStageAt(),
-			adminOnly: true,
-		})
-	} else if round.Runs() {
+	p := &Problem{
+		Key:       windowKey,
+		Kind:      PatchIncomplete,
+		Subject:   named("cluster", ""),
+		Title:     "The last window has not patched all machines",
+		Detail:    round.GetError(),
+		Remedy:    "waypoint machine patch -all",
+		Since:     round.GetStageAt(),
+		adminOnly: true,
+	}
+	switch {
+	case round.Runs():
 		s.unknown(windowKey)
+	case round.GetError() == "":
+	case round.GetRebootOnly():
+		p.Title = "The reboots of the machines have stopped"
+		p.Remedy = "remove the cause and reboot the other machines, or dismiss this: waypoint machine patch -cancel"
+		s.add(p)
+	case round.GetWindowEnd() != nil:
+		s.add(p)
 	}
 }
