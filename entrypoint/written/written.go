@@ -23,7 +23,7 @@ func Check(ctx context.Context, age string) error {
 		return err
 	}
 	since := time.Now().Add(-within)
-	mounts, err := os.ReadFile("/proc/self/mounts")
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return fmt.Errorf("list the volumes: %w", err)
 	}
@@ -35,18 +35,19 @@ func Check(ctx context.Context, age string) error {
 	return nil
 }
 
-// volumes returns the paths of the writable mounts that keep data. The table has the format of fstab(5).
+// volumes returns the paths of the writable mounts that keep data. The table has the format of proc_pid_mountinfo(5).
 func volumes(table string) (paths []string) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 {
+		if len(fields) < 6 {
 			continue
 		}
-		path, kind, options := fields[1], fields[2], fields[3]
+		root, path, options := fields[3], fields[4], fields[5]
+		isScratch := root == "/" && strings.Contains(line, " - tmpfs ") // A volume is only a part of its file system.
 		top, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 		isSystem := slices.Contains([]string{"", "dev", "proc", "run", "sys", "tmp"}, top)
-		if !isSystem && kind != "tmpfs" && strings.HasPrefix(options, "rw") {
+		if !isSystem && !isScratch && strings.HasPrefix(options, "rw") {
 			paths = append(paths, unescape.Replace(path))
 		}
 	}
