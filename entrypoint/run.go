@@ -164,20 +164,27 @@ func runAttached(
 		Before:     func() { finder.Look() },
 		OwnAddress: cfg.Network.Ports.OwnAddress,
 	}, logger)
+	kills := usage.WatchKills(supervised.Init != nil, supervised.Log)
+	reportUsage := func(u *entrypointpb.Usage) {
+		kills.Check() // The app may have outlived the process that was killed.
+		up.ReportUsage(u)
+	}
 	supervised.Report = func(child *entrypointpb.ChildState) {
+		kills.Check()
 		sessions.SetPort(child.GetPort())
 		finder.Report(child)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	tasks.Go(ignoringPanic(func() { finder.Run(ctx) }))
 	tasks.Go(ignoringPanic(func() { cfg.Network.keepNames(ctx, up, supervised.Log, ownDone) }))
-	tasks.Go(ignoringPanic(func() { usage.Run(ctx, supervised.Init != nil, up.ReportUsage) }))
+	tasks.Go(ignoringPanic(func() { usage.Run(ctx, supervised.Init != nil, reportUsage) }))
 	tasks.Go(func() { up.Run(ctx, sessions, tunnels) })
 	result := child.Run(supervised)
 	if supervised.Init != nil && cfg.MayExit && result.ExitCode == 0 {
 		result.Signaled = false // An init system that runs a task ends by itself.
 	}
 	finishOutput()
+	kills.Check()
 	up.Finish(&entrypointpb.Goodbye{ExitCode: int32(result.ExitCode), Asked: result.Signaled}, cfg.goodbyeWait(result))
 	within(shutdownWait, tunnels.Wait) // what the app has written still arrives
 	cancel()

@@ -301,7 +301,7 @@ func (s *deployStage) startInstances(
 		failed, err = s.redeploy(ctx, platform, req, d, port)
 	}
 	if err != nil {
-		showLastLines(ctx, s.operation, d, failed)
+		err = withShortage(err, showLastLines(ctx, s.operation, d, failed))
 	} else if !rulesFirst {
 		err = s.setRules(ctx)
 	}

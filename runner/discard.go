@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -22,8 +23,10 @@ const (
 	discardTimeout = 2 * time.Minute // the limit for cleaning up after a deployment that has failed
 )
 
-// showLastLines prints the last lines of the instances because of which a deployment has failed.
-func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment, instances []instance) {
+// showLastLines prints the last lines of the instances because of which a deployment has failed. If those lines
+// tell of a kill for lack of memory, it returns the result of memoryShortage.
+func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment, instances []instance) string {
+	shortage := ""
 	wantsPID1 := false
 	for _, i := range instances[:min(len(instances), failedShown)] {
 		text := strings.TrimRight(lastOutput(ctx, o, i, lastLines), "\n")
@@ -31,11 +34,13 @@ func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment
 			o.Printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
+		shortage = cmp.Or(shortage, memoryShortage(text))
 	}
 	if wantsPID1 && d.GetEntrypoint() {
 		o.Printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
 			"set %s=1 in the static environment of app %q\n", plugin.EnvYield, d.GetApp().GetApp())
 	}
+	return shortage
 }
 
 // asksForPID1 reports whether a program has complained that it is not the first process. It returns false if the

@@ -14,6 +14,7 @@ import (
 // cgroup is a control group. The kernel describes the files in Documentation/admin-guide: cgroup-v2.rst and cgroup-v1.
 type cgroup interface {
 	read() reading
+	readKills() oomKills
 }
 
 // startsContainer reports whether this process is the main process of a container: either PID 1, or the child of the

@@ -70,17 +70,23 @@ func (m *meter) sample(now time.Time) *entrypointpb.Usage {
 	return u
 }
 
-func (m *meter) read() reading {
+// findCgroup looks for the instance's own cgroup until it is found. It returns the instance's first process.
+func (m *meter) findCgroup() (self process, ok bool) {
 	name := "self" // not os.Getpid: /proc may be that of another PID namespace
 	if m.belowInit {
 		name = "1"
 	}
-	self, ok := m.processes.readOne(m.root, name)
+	self, ok = m.processes.readOne(m.root, name)
+	if ok && m.cgroup == nil && startsContainer(m.root, self) {
+		m.cgroup = ownCgroup(m.root)
+	}
+	return self, ok
+}
+
+func (m *meter) read() reading {
+	self, ok := m.findCgroup()
 	if !ok {
 		return reading{}
-	}
-	if m.cgroup == nil && startsContainer(m.root, self) {
-		m.cgroup = ownCgroup(m.root)
 	}
 	if m.cgroup != nil {
 		return m.cgroup.read()

@@ -65,3 +65,23 @@ func TestNamesInSwarms(t *testing.T) {
 		t.Error("different names became the same")
 	}
 }
+
+func TestAKilledTaskNamesItsMemoryLimit(t *testing.T) {
+	for _, c := range []struct {
+		code  int
+		limit int64
+		want  string
+	}{
+		{137, 64 << 20, "with exit code 137, probably because it reached its memory limit of 64 MiB"},
+		{137, 0, "with exit code 137"},
+		{1, 64 << 20, "with exit code 1"},
+	} {
+		task := &swarm.Task{
+			Spec:   swarm.TaskSpec{Resources: &swarm.ResourceRequirements{Limits: &swarm.Limit{MemoryBytes: c.limit}}},
+			Status: swarm.TaskStatus{ContainerStatus: &swarm.ContainerStatus{ExitCode: c.code}},
+		}
+		if got := DescribeTaskEnd(task); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

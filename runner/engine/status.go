@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"waypoint/internal/amount"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/registry"
 )
@@ -16,6 +17,7 @@ import (
 const (
 	maxExits   = 3               // how often the container of an instance may exit before the instance has failed
 	settleTime = 5 * time.Second // how long a container without a health check runs until it is ready
+	killedCode = 137             // the exit code after SIGKILL
 )
 
 // ContainerStatus returns the status of an instance that is a container.
@@ -156,6 +158,11 @@ func DescribeTaskEnd(t *swarm.Task) string {
 	}
 	if err := t.Status.Err; err != "" && err != fmt.Sprintf("task: non-zero exit (%d)", code) {
 		return "with an error: " + err + taskPullHint(err)
+	}
+	// A swarm does not say whether the kernel has killed a task, and the container may be on another machine.
+	if r := t.Spec.Resources; code == killedCode && r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
+		limit := amount.Bytes(uint64(r.Limits.MemoryBytes))
+		return fmt.Sprintf("with exit code %d, probably because it reached its memory limit of %s", code, limit)
 	}
 	return fmt.Sprintf("with exit code %d", code)
 }
