@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,6 +19,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/linkpb"
+	"waypoint/api/runnerpb"
 	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -87,11 +89,12 @@ func (a *attempt) run(ctx context.Context) error {
 // prepare finds the volumes and databases that have an instant, and connects to those databases.
 func (a *attempt) prepare(ctx context.Context) error {
 	c := a.command.GetCheckpoint()
+	var plain []string
 	for _, volume := range c.GetVolumes() {
 		v := a.tx.Copies(volume.GetId())
 		switch {
 		case v == nil:
-			a.note("volume %s is a plain volume, whose files are read one after another", volume.GetName())
+			plain = append(plain, volume.GetName())
 		case !a.tx.IsInUse(v):
 			volume.Id = "" // It gets no snapshot.
 			volume.Failure = fmt.Sprintf(`volume %s of workspace %s has no writer now: see "waypoint volume list"`,
@@ -99,6 +102,11 @@ func (a *attempt) prepare(ctx context.Context) error {
 		default:
 			a.volumes = append(a.volumes, v)
 		}
+	}
+	if len(plain) == 1 {
+		a.note("%s is a plain volume, whose files are read one after another", nameVolumes(plain))
+	} else if len(plain) > 1 {
+		a.note("%s are plain volumes, whose files are read one after another", nameVolumes(plain))
 	}
 	for _, db := range c.GetDatabases() {
 		engine, err := engines.Find(db.GetRecord().GetSpec().GetEngine())
@@ -182,6 +190,18 @@ func (a *attempt) note(format string, args ...any) {
 	}
 }
 
+// nameVolumes names the first few of some volumes, so that a reason keeps within its length.
+func nameVolumes(names []string) string {
+	const maxNamed = 3
+	switch {
+	case len(names) == 1:
+		return "volume " + names[0]
+	case len(names) > maxNamed:
+		return fmt.Sprintf("volumes %s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	}
+	return "volumes " + strings.Join(names, ", ")
+}
+
 // require notes a consequence unless a machine has taken all steps.
 func (a *attempt) require(name, consequence string) {
 	failure := errNoService
@@ -204,8 +224,12 @@ func (a *attempt) checkMachines() {
 			a.isVoid = true
 		}
 	}
+	byWriter := map[string][]string{}
 	for _, v := range a.volumes {
-		a.require(v.GetWriter(), "the files of volume "+v.GetName()+" were saved later")
+		byWriter[v.GetWriter()] = append(byWriter[v.GetWriter()], v.GetName())
+	}
+	for _, writer := range slices.Sorted(maps.Keys(byWriter)) {
+		a.require(writer, "the files of "+nameVolumes(byWriter[writer])+" were saved later")
 	}
 }
 
@@ -213,7 +237,7 @@ func (a *attempt) checkMachines() {
 func (a *attempt) checkApps(now *state.Tx) {
 	c := a.command.GetCheckpoint()
 	for _, d := range now.AppDeployments(&apppb.Ref{Project: c.GetProject(), Workspace: c.GetWorkspace()}, false, 0) {
-		hosts := a.hostsOf(now, d)
+		hosts := slices.DeleteFunc(a.hostsOf(now, d), func(host string) bool { return isOff(now, host) })
 		consequence := "app " + d.GetApp().GetApp() + " was not paused"
 		for _, host := range hosts {
 			if d.GetPlugin() != "docker" || host == "" {
@@ -223,6 +247,22 @@ func (a *attempt) checkApps(now *state.Tx) {
 			}
 		}
 	}
+}
+
+// isOff reports whether no app can run on a machine. If only its machine service has stopped, its runner or its
+// instances are still connected.
+func isOff(tx *state.Tx, name string) bool {
+	if tx.Machine(name).GetDownSince() == nil {
+		return false
+	}
+	isItsRunner := func(r *runnerpb.Runner) bool {
+		return r.GetHost() == name && r.GetState() == runnerpb.State_STATE_ATTACHED
+	}
+	isItsInstance := func(i *deploymentpb.Instance) bool {
+		return i.GetMachine() == name && i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	}
+	return !slices.ContainsFunc(tx.Runners(), isItsRunner) &&
+		!slices.ContainsFunc(tx.Instances(nil, "", false), isItsInstance)
 }
 
 // hostsOf returns the machines on which a deployment may run. An empty name stands for an unknown machine.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/bucketpb"
@@ -160,7 +161,7 @@ func TestACheckpointSaysWhyItIsNotOfOneInstant(t *testing.T) {
 		"an app crashes":       {nil, 9, maxAttempts, duringPause, "on machine b: an instance has started"},
 		"a bystander is away":  {failures{"c": codes.Unavailable}, 0, 1, duringPause, ""},
 		"the app is away":      {failures{"b": codes.Unavailable}, 0, maxAttempts, duringPause, "app web was not paused on machine b"},
-		"the writer is of 0.3": {failures{"a": codes.Unimplemented}, 0, 1, throughRaft, "volume rows were saved later on machine a"},
+		"the writer is of 0.3": {failures{"a": codes.Unimplemented}, 0, 1, throughRaft, "volumes files, rows were saved later on machine a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,6 +179,27 @@ func TestACheckpointSaysWhyItIsNotOfOneInstant(t *testing.T) {
 				t.Errorf("the steps were %v", s.steps)
 			}
 		})
+	}
+}
+
+func TestAnAppOnAMachineThatIsOffNeedsNoPause(t *testing.T) {
+	for state, want := range map[deploymentpb.InstanceState]string{
+		deploymentpb.InstanceState_INSTANCE_STATE_LOST:     "",
+		deploymentpb.InstanceState_INSTANCE_STATE_DETACHED: "",
+		// Only the machine service has stopped.
+		deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED: "app web was not paused on machine b: it is down",
+	} {
+		s := newSite(t, "files", "rows")
+		machine := proto.CloneOf(s.Store.Read().Machine("b"))
+		machine.DownSince = timestamppb.Now()
+		rpctest.Put(s.Fixture, machine)
+		web := proto.CloneOf(s.Store.Read().Deployment("web"))
+		web.Entrypoint = true
+		rpctest.Put(s.Fixture, web)
+		rpctest.Put(s.Fixture, &deploymentpb.Instance{Id: "i", App: web.GetApp(), DeploymentId: "web", Machine: "b", State: state})
+		if got := strings.Join(s.take().GetInexact(), "; "); got != want {
+			t.Errorf("%s: the reasons are %q, want %q", state, got, want)
+		}
 	}
 }
 
