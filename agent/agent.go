@@ -69,6 +69,7 @@ type Agent struct {
 	bucket         *rpcbucket.Access
 	audit          *logfile.Log       // nil if the audit log is off
 	appLogs        *collect.Collector // keeps the log lines of apps and sends them to log drains
+	usageFile      string             // carries the figures of charts over a restart
 	urls           urlPorts
 	http           httpPort
 
@@ -257,6 +258,10 @@ func (a *Agent) Run(ctx context.Context) error {
 		group.Go("audit log", func(context.Context) error { return a.audit.Run(logging) })
 	}
 	group.Go("log lines", func(context.Context) error { return a.appLogs.Run(logging) })
+	group.Go("figures of charts", func(context.Context) error {
+		a.instances.Usage.Keep(logging, a.usageFile, a.logger)
+		return nil
+	})
 	group.Go("instances", func(context.Context) error { return unlessCanceled(a.instances.Run(sessions)) })
 	group.Go("exec sessions", func(context.Context) error { return unlessCanceled(a.execs.Run(sessions)) })
 	group.Go("tunnels", func(context.Context) error { return a.tunnels.Run(sessions, a.cluster.AcceptData) })

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -83,6 +84,10 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	a.appLogs = newCollector(cfg, c, store, a.logger.Named("logs"))
 	a.lookAfterSleep(store)
 	a.newSessions(store)
+	a.usageFile = filepath.Join(cfg.DataDir, "usage")
+	if err := a.instances.Usage.Load(a.usageFile); err != nil {
+		a.logger.Warn("the charts begin anew, because their figures cannot be read", "error", err)
+	}
 	if a.edge, err = a.newEdge(store); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/usagepb"
 	"waypoint/test/dockerd"
@@ -69,4 +71,29 @@ func agreesWithDocker(t *testing.T, i *usagepb.Instance) error {
 		return fmt.Errorf("the memory of %s differs", i.GetMachine())
 	}
 	return nil
+}
+
+func TestThePeaksOfAnAppOutliveItsServer(t *testing.T) {
+	t.Parallel()
+	ctx, c := testContext(t), startCluster(t, 1, func(c *harness.Cluster) { c.AnyPort = true })
+	d, err := harness.Deploy(ctx, c, "shop")
+	must.NoError(t, err)
+	app, err := d.StartInstance(nil, nil, "sleep", "600")
+	must.NoError(t, err)
+	defer app.Stop(10 * time.Second)
+	conn, err := c.Dial(0)
+	must.NoError(t, err)
+	defer conn.Close()
+	hasPeaks := func() error {
+		request := &usagepb.HistoryRequest{App: d.App, Span: durationpb.New(7 * 24 * time.Hour)}
+		history, err := usagepb.NewUsageServiceClient(conn.Conn()).History(ctx, request)
+		if err == nil && len(history.GetPeaks()) == 0 {
+			return errors.New("the app has no peaks")
+		}
+		return err
+	}
+	must.NoError(t, harness.Until(ctx, time.Minute, hasPeaks))
+	app.Stop(10 * time.Second)
+	must.NoError(t, c.Nodes[0].Restart(ctx))
+	must.NoError(t, harness.Until(ctx, time.Minute, hasPeaks))
 }

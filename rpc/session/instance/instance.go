@@ -184,8 +184,9 @@ func (r *Registry) removeOldRings(ctx context.Context) error {
 		case now := <-ticker.C:
 			r.removeLeftBefore(now.Add(-r.cfg.KeepRings))
 			r.removeQuotas()
+			isBehind := r.cfg.Quorum.isBehind() // After a restart, the state may still lack projects that exist.
 			tx := r.cfg.Node.Store.Read()
-			r.Usage.Prune(func(app usage.App) bool { return tx.Project(app.Project) != nil })
+			r.Usage.Prune(func(app usage.App) bool { return isBehind || tx.Project(app.Project) != nil })
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -41,30 +41,30 @@ type history [3][]peak
 
 // peak is a usagepb.Peak in a quarter of the space.
 type peak struct {
-	start               int64 // unix seconds
-	cpu, cpuLimit       uint32
-	memory, memoryLimit uint64
+	Start               int64 // unix seconds
+	CPU, CPULimit       uint32
+	Memory, MemoryLimit uint64
 }
 
 func (p *peak) raise(u *entrypointpb.Usage) {
-	if u.GetCpuMillicores() >= p.cpu {
-		p.cpu = u.GetCpuMillicores()
-		p.cpuLimit = u.GetCpuLimitMillicores()
+	if u.GetCpuMillicores() >= p.CPU {
+		p.CPU = u.GetCpuMillicores()
+		p.CPULimit = u.GetCpuLimitMillicores()
 	}
-	if u.GetMemoryBytes() >= p.memory {
-		p.memory = u.GetMemoryBytes()
-		p.memoryLimit = u.GetMemoryLimitBytes()
+	if u.GetMemoryBytes() >= p.Memory {
+		p.Memory = u.GetMemoryBytes()
+		p.MemoryLimit = u.GetMemoryLimitBytes()
 	}
 }
 
 func (p *peak) message() *usagepb.Peak {
 	return &usagepb.Peak{
-		Start: &timestamppb.Timestamp{Seconds: p.start},
+		Start: &timestamppb.Timestamp{Seconds: p.Start},
 		Usage: &entrypointpb.Usage{
-			CpuMillicores:      p.cpu,
-			CpuLimitMillicores: p.cpuLimit,
-			MemoryBytes:        p.memory,
-			MemoryLimitBytes:   p.memoryLimit,
+			CpuMillicores:      p.CPU,
+			CpuLimitMillicores: p.CPULimit,
+			MemoryBytes:        p.Memory,
+			MemoryLimitBytes:   p.MemoryLimit,
 		},
 	}
 }
@@ -72,8 +72,8 @@ func (p *peak) message() *usagepb.Peak {
 func (h *history) add(now time.Time, u *entrypointpb.Usage) {
 	for i, r := range resolutions() {
 		start := now.Truncate(r.step).Unix()
-		if len(h[i]) == 0 || start > h[i][len(h[i])-1].start {
-			h[i] = append(r.since(h[i], now.Add(-r.keep)), peak{start: start})
+		if len(h[i]) == 0 || start > h[i][len(h[i])-1].Start {
+			h[i] = append(r.since(h[i], now.Add(-r.keep)), peak{Start: start})
 		}
 		h[i][len(h[i])-1].raise(u)
 	}
@@ -92,7 +92,7 @@ func (h *history) prune(now time.Time) (left bool) {
 func (r resolution) since(peaks []peak, from time.Time) []peak {
 	first := from.Truncate(r.step).Unix()
 	for i, p := range peaks {
-		if p.start >= first {
+		if p.Start >= first {
 			return peaks[i:]
 		}
 	}
@@ -121,7 +121,7 @@ func Merge(peaks []*usagepb.Peak) []*usagepb.Peak {
 	for _, p := range peaks {
 		start := p.GetStart().GetSeconds()
 		if byStart[start] == nil {
-			byStart[start] = &peak{start: start}
+			byStart[start] = &peak{Start: start}
 		}
 		byStart[start].raise(p.GetUsage())
 	}

@@ -37,7 +37,7 @@ func (c Counts) Since(earlier Counts) Counts {
 
 // tally has the counts of a step of time.
 type tally struct {
-	start int64 // unix seconds
+	Start int64 // unix seconds
 	Counts
 }
 
@@ -52,7 +52,7 @@ func (t *tally) add(c Counts) {
 // tallies has the steps in which an app had requests, in each resolution and oldest first. No list is empty.
 type tallies [3][]tally
 
-func (t *tallies) newest() int64 { return t[0][len(t[0])-1].start }
+func (t *tallies) newest() int64 { return t[0][len(t[0])-1].Start }
 
 // Traffic keeps the requests that this node has taken. Its zero value is empty, and it is safe for concurrent use.
 type Traffic struct {
@@ -67,10 +67,10 @@ func (t *Traffic) Add(now time.Time, app App, c Counts) {
 	all := t.talliesOf(app)
 	for i, r := range resolutions() {
 		start := now.Truncate(r.step).Unix()
-		if len(all[i]) == 0 || start > all[i][len(all[i])-1].start {
+		if len(all[i]) == 0 || start > all[i][len(all[i])-1].Start {
 			oldest := start - int64(r.keep.Seconds())
-			all[i] = slices.DeleteFunc(all[i], func(old tally) bool { return old.start < oldest })
-			all[i] = append(all[i], tally{start: start})
+			all[i] = slices.DeleteFunc(all[i], func(old tally) bool { return old.Start < oldest })
+			all[i] = append(all[i], tally{Start: start})
 		}
 		all[i][len(all[i])-1].add(c)
 	}
@@ -124,7 +124,7 @@ func (a App) matches(filter *apppb.Ref) bool {
 func seriesOf(app App, list []tally, req *usagepb.TrafficLocalRequest) *usagepb.Traffic {
 	var series *usagepb.Traffic
 	for _, t := range list {
-		offset := t.start - req.GetStart().GetSeconds()
+		offset := t.Start - req.GetStart().GetSeconds()
 		at := offset / req.GetStep().GetSeconds()
 		if offset < 0 || at >= int64(req.GetSteps()) {
 			continue

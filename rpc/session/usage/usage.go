@@ -1,6 +1,6 @@
 // Package usage keeps the CPU and memory of the instances that are attached to this node: the newest figures of each
 // instance, and the peaks of each app for a week. It also keeps a week of the requests that this node has taken at the
-// URLs of apps. All of it is in memory.
+// URLs of apps. All of it is in memory, and a file carries the peaks and the requests over a restart.
 //
 // It must not know streams, the replicated state or other nodes.
 package usage
