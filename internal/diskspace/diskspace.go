@@ -14,6 +14,10 @@ type Usage struct {
 // Reserve returns how much of a machine's disk is kept for the system: a tenth, but between 1 and 10 GiB.
 func (u Usage) Reserve() uint64 { return min(max(u.Size/10, 1<<30), 10<<30) }
 
+// Floor returns the free space below which logs are deleted: a third of the reserve, but at most 2 GiB. Volumes and
+// apps that grow are stopped while about half of the reserve or more is free, so they cost nobody any logs.
+func (u Usage) Floor() uint64 { return min(u.Reserve()/3, 2<<30) }
+
 // Measure returns the usage of the file system that has a path.
 func Measure(path string) (Usage, error) {
 	var fs syscall.Statfs_t

@@ -71,13 +71,14 @@ type Collector struct {
 	packer  block.Packer
 }
 
+func (c Config) measureDisk() (diskspace.Usage, error) { return diskspace.Measure(c.DataDir) }
+
 type origin struct{ deployment, instance string }
 
 // New returns a collector, which takes over the files that earlier runs have left on the disk. If it cannot use a file,
 // it only logs a warning, so that the node still starts.
 func New(cfg Config) *Collector {
 	codec := block.NewCodec()
-	free := func() (int64, error) { return diskspace.Free(cfg.DataDir) }
 	c := &Collector{
 		cfg:     cfg,
 		added:   make(chan struct{}, 1),
@@ -85,7 +86,7 @@ func New(cfg Config) *Collector {
 		packer:  block.Packer{Codec: codec},
 	}
 	var err error
-	c.history, err = openHistoryWriter(cfg, filepath.Join(cfg.DataDir, "log-history"), codec, free)
+	c.history, err = openHistoryWriter(cfg, filepath.Join(cfg.DataDir, "log-history"), codec)
 	if err != nil {
 		cfg.Logger.Warn("cannot use all files of the log history", "error", err)
 	}
@@ -95,7 +96,7 @@ func New(cfg Config) *Collector {
 		Buffer:   int64(cmp.Or(cfg.Buffer, drain.DefaultBuffer)) << 20,
 		NodeName: cfg.Self.GetName(),
 		Codec:    codec,
-		Free:     free,
+		Disk:     cfg.measureDisk,
 		Others:   cfg.Others,
 		Peer:     cfg.Peer,
 		Exists:   cfg.Exists,

@@ -35,7 +35,7 @@ type historyWriter struct {
 }
 
 // openHistoryWriter returns nil if the history is off. Otherwise it returns a usable writer, even with an error.
-func openHistoryWriter(cfg Config, dir string, codec *block.Codec, free func() (int64, error)) (*historyWriter, error) {
+func openHistoryWriter(cfg Config, dir string, codec *block.Codec) (*historyWriter, error) {
 	limits, saveErr := cfg.History.Remember(dir)
 	age, ageErr := limits.Duration()
 	if age == 0 {
@@ -47,7 +47,7 @@ func openHistoryWriter(cfg Config, dir string, codec *block.Codec, free func() (
 		Size:  int64(min(limits.Size, 1<<30)) << 20,
 		Codec: codec,
 		Now:   cfg.Now,
-		Free:  free,
+		Disk:  cfg.measureDisk,
 	})
 	return &historyWriter{
 		cfg:    cfg,

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"waypoint/api/loghistorypb"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs/block"
 	"waypoint/internal/task"
 )
@@ -20,7 +21,7 @@ const (
 	// fileSize is the size in bytes at which the next file is begun, unless an eighth of the limit is less.
 	fileSize = 1 << 20
 	// keepFree is how many bytes of the disk a buffer leaves to the cluster. On a disk with less free space, a
-	// buffer shrinks to two files.
+	// buffer shrinks to two files. On a small disk, that happens only below the disk's floor.
 	keepFree = 1 << 30
 	// A batch ends with the block that reaches this many lines, or bytes of text. Loki takes bursts of 6 MB.
 	batchLines = 2000
@@ -32,7 +33,7 @@ const (
 type buffer struct {
 	dir   string
 	limit int64 // bytes
-	free  func() (int64, error)
+	disk  func() (diskspace.Usage, error)
 	added chan struct{}
 
 	waiting, lost atomic.Uint64 // lines
@@ -109,8 +110,8 @@ func (b *buffer) put(blocks []*loghistorypb.Block) error {
 		size += f.size
 	}
 	limit := b.limit
-	if free, err := b.free(); err == nil {
-		limit = min(limit, size+free-keepFree)
+	if disk, err := b.disk(); err == nil {
+		limit = min(limit, size+int64(disk.Free)-int64(min(keepFree, disk.Floor())))
 	}
 	for size > limit && len(b.files) > 2 {
 		size -= b.files[1].size

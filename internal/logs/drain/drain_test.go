@@ -21,6 +21,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs/block"
 	"waypoint/internal/wait"
 	"waypoint/test/must"
@@ -41,7 +42,7 @@ func start(t *testing.T, kind, url string, change func(*Config)) *node {
 	must.NoError(t, err)
 	cfg := Config{
 		Dir: t.TempDir(), Targets: []*Target{target}, Buffer: 1 << 20, NodeName: "n1", Codec: block.NewCodec(), Hold: time.Nanosecond,
-		Free: func() (int64, error) { return 1 << 40, nil }, Others: func() []*clusterpb.Node { return nil }, Logger: hclog.NewNullLogger(),
+		Disk: diskWith(1 << 40), Others: func() []*clusterpb.Node { return nil }, Logger: hclog.NewNullLogger(),
 	}
 	if change != nil {
 		change(&cfg)
@@ -162,7 +163,7 @@ func TestATargetThatHangsCostsOnlyItsBuffer(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*Config){
 		"limit":     func(cfg *Config) { cfg.Buffer = 64 << 10 },
-		"full disk": func(cfg *Config) { cfg.Buffer, cfg.Free = 160<<10, func() (int64, error) { return keepFree / 2, nil } },
+		"full disk": func(cfg *Config) { cfg.Buffer, cfg.Disk = 160<<10, diskWith(keepFree/2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -251,4 +252,9 @@ func TestMistakesInURLsAreNamedWithoutTheirSecrets(t *testing.T) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
+}
+
+// diskWith measures a large disk that has some bytes free.
+func diskWith(free uint64) func() (diskspace.Usage, error) {
+	return func() (diskspace.Usage, error) { return diskspace.Usage{Size: 2 << 40, Free: free}, nil }
 }

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/errs"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs/block"
 	"waypoint/internal/pace"
 	"waypoint/internal/task"
@@ -41,7 +42,7 @@ type Config struct {
 	Buffer   int64     // bytes for each
 	NodeName string
 	Codec    *block.Codec
-	Free     func() (int64, error) // bytes that are left on the disk
+	Disk     func() (diskspace.Usage, error)
 	Others   func() []*clusterpb.Node
 	Peer     func(nodeID string) (grpc.ClientConnInterface, error)
 	Exists   func(instanceID string) bool
@@ -86,7 +87,7 @@ func Open(cfg Config) (_ *Drains, err error) {
 		b := &buffer{
 			dir:   filepath.Join(cfg.Dir, kind),
 			limit: cfg.Buffer,
-			free:  cfg.Free,
+			disk:  cfg.Disk,
 			added: make(chan struct{}, 1),
 		}
 		if i := slices.IndexFunc(cfg.Targets, func(t *Target) bool { return t.kind == kind }); i >= 0 {

@@ -24,13 +24,16 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/loghistorypb"
 	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs/block"
 )
 
 const (
-	// keepFree is how many bytes of the disk the history never uses. Other parts of a server leave less free space
-	// for Raft, so the history is the first to give up room.
-	keepFree = 2 << 30
+	// keepFree is how many bytes of the disk the history leaves to images, uploads and Raft. On a disk with less, it
+	// grows by at most shortGrowth, and then new lines replace old ones. It shrinks only below the disk's floor.
+	keepFree    = 2 << 30
+	shortGrowth = 128 << 20
 	// A segment is sealed at this size in bytes or age, or at a small part of the limits.
 	segmentSize = 4 << 20
 	segmentSpan = time.Hour
@@ -45,7 +48,7 @@ type Config struct {
 	Size  int64         // bytes of all files
 	Codec *block.Codec
 	Now   func() time.Time
-	Free  func() (int64, error) // bytes that are left on the disk
+	Disk  func() (diskspace.Usage, error)
 }
 
 // Project names a project, and tells it from former ones of that name.
@@ -83,8 +86,12 @@ type Store struct {
 	segments map[folder][]*segment // oldest first; the lists are replaced, not changed
 	sizes    map[Project]int64
 	size     int64
+	// shortenedAt is when lines were last deleted or dropped for room on the disk.
+	shortenedAt *timestamppb.Timestamp
 
-	current map[folder]*segment // the segment that each folder's blocks are appended to; guarded by writing
+	// These fields are guarded by writing.
+	current   map[folder]*segment // the segment that each folder's blocks are appended to
+	ampleSize int64               // the size when the disk last had keepFree
 }
 
 // Open returns the store with the files that are in its directory. The error names folders that cannot be listed.
@@ -110,6 +117,7 @@ func Open(cfg Config) (*Store, error) {
 			failures = errors.Join(failures, s.load(f))
 		}
 	}
+	s.ampleSize = s.size
 	return s, failures
 }
 
@@ -262,11 +270,19 @@ func (s *Store) replace(f folder, old, with *segment) error {
 // makeRoom removes segments until the given number of bytes fits into the size limit and onto the disk. It removes
 // the oldest segment of the largest project, so that no project displaces the lines of a smaller one.
 func (s *Store) makeRoom(bytes int64) error {
-	free, err := s.cfg.Free()
+	disk, err := s.cfg.Disk()
 	if err != nil {
 		return fmt.Errorf("find the free space of the disk: %w", err)
 	}
-	room := s.size + free - keepFree
+	if disk.Free >= keepFree {
+		s.ampleSize = s.size
+	}
+	room := min(s.ampleSize+shortGrowth, s.size+int64(disk.Free)-int64(disk.Floor()))
+	if room < s.cfg.Size && s.size+bytes > max(room, 0) {
+		s.mu.Lock()
+		s.shortenedAt = timestamppb.New(s.cfg.Now())
+		s.mu.Unlock()
+	}
 	for s.size > 0 && s.size+bytes > min(s.cfg.Size, room) {
 		var from folder
 		var oldest *segment
@@ -282,8 +298,8 @@ func (s *Store) makeRoom(bytes int64) error {
 	}
 	if bytes > max(room, 0) {
 		return errs.New(errs.Exhausted,
-			"the disk has less than %d GiB left, which the history leaves to the cluster: free some space",
-			keepFree>>30)
+			"the disk has less than %s left, which the history leaves to the cluster: free some space",
+			amount.Bytes(disk.Floor()))
 	}
 	return nil
 }
@@ -328,7 +344,7 @@ func (s *Store) Projects() (list []Project) {
 func (s *Store) Status() *clusterpb.LogHistoryStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status := &clusterpb.LogHistoryStatus{Bytes: uint64(s.size)}
+	status := &clusterpb.LogHistoryStatus{Bytes: uint64(s.size), ShortenedAt: s.shortenedAt}
 	for _, list := range s.segments {
 		begun := time.Unix(0, list[0].begun)
 		if status.GetOldest() == nil || begun.Before(status.GetOldest().AsTime()) {

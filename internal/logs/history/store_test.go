@@ -14,6 +14,7 @@ import (
 	"waypoint/api/loghistorypb"
 	"waypoint/api/logspb"
 	"waypoint/errs"
+	"waypoint/internal/diskspace"
 	"waypoint/internal/logs/block"
 	"waypoint/test/must"
 )
@@ -23,16 +24,23 @@ type fixture struct {
 	*Store
 	t    *testing.T
 	now  time.Time
-	room int64 // bytes beyond keepFree on the empty disk
+	room int64 // bytes beyond the floor on the empty disk
 }
 
 func newFixture(t *testing.T, size int64) *fixture {
 	f := &fixture{t: t, now: time.Unix(1_800_000_000, 0), room: 1 << 30}
 	f.open(Config{
 		Dir: t.TempDir(), Age: 24 * time.Hour, Size: size, Codec: block.NewCodec(),
-		Now: func() time.Time { return f.now }, Free: func() (int64, error) { return keepFree + f.room - f.used(), nil },
+		Now: func() time.Time { return f.now }, Disk: f.disk,
 	})
 	return f
+}
+
+// disk measures a disk of 15 GiB, which has less than keepFree left.
+func (f *fixture) disk() (diskspace.Usage, error) {
+	disk := diskspace.Usage{Size: 15 << 30}
+	disk.Free = uint64(int64(disk.Floor()) + f.room - f.used())
+	return disk, nil
 }
 
 func (f *fixture) open(cfg Config) {
@@ -148,7 +156,7 @@ func TestSearchFindsTextAcrossColors(t *testing.T) {
 
 func TestSingleLinesAreCompressedLater(t *testing.T) {
 	f := newFixture(t, 1<<30)
-	f.cfg.Free = func() (int64, error) { return 1 << 40, nil }
+	f.cfg.Disk = func() (diskspace.Usage, error) { return diskspace.Usage{Free: 1 << 40}, nil }
 	for i := range uint64(1000) {
 		f.write("shop", i+1, fmt.Sprintf("level=info msg=\"order is paid\" order=%d", i))
 	}
@@ -202,6 +210,9 @@ func TestTheHistoryLeavesTheDiskToOthers(t *testing.T) {
 	f.room = 50_000
 	f.pass(0)
 	f.has("shop", 0, "4-5")
+	if at := f.Status().GetShortenedAt(); !at.AsTime().Equal(f.now) {
+		t.Errorf("the status says that lines were deleted at %v", at)
+	}
 	f.room = -1
 	if lost, err := f.add("shop", 6, "a", "b"); lost != 2 || !errs.Is(err, errs.Exhausted) || f.used() > 0 {
 		t.Errorf("on a full disk: %d lost, %d bytes used, %v", lost, f.used(), err)
@@ -209,6 +220,35 @@ func TestTheHistoryLeavesTheDiskToOthers(t *testing.T) {
 	f.room = 50_000
 	f.write("shop", 8, "c")
 	f.has("shop", 0, "8-8")
+}
+
+func TestAVolumeThatFillsTheDiskCostsNoLines(t *testing.T) {
+	for _, gibibytes := range []uint64{8, 15, 20, 40, 500} {
+		f := newFixture(t, 1<<30)
+		f.write("shop", 1, "before")
+		// A store leaves the reserve. Its rescue, and apps with plain volumes, can take half of that.
+		disk := diskspace.Usage{Size: gibibytes << 30}
+		disk.Free = disk.Reserve() / 2
+		f.cfg.Disk = func() (diskspace.Usage, error) { return disk, nil }
+		f.pass(time.Hour)
+		f.write("shop", 2, "after")
+		f.has("shop", 0, "1-2")
+		if at := f.Status().GetShortenedAt(); at != nil {
+			t.Errorf("with %d GiB, the status says that lines were deleted", gibibytes)
+		}
+	}
+}
+
+func TestTheHistoryStopsGrowingOnADiskThatIsShort(t *testing.T) {
+	f := newFixture(t, 1<<30)
+	f.ampleSize = 50_000 - shortGrowth // It has nearly used up its growth.
+	for i := range uint64(5) {
+		f.write("shop", i+1, noise())
+		f.pass(time.Hour)
+	}
+	if used := f.used(); used == 0 || used > 50_000 || f.Status().GetShortenedAt() == nil {
+		t.Errorf("the history has %d bytes, and the status %v", used, f.Status())
+	}
 }
 
 func TestAPowerCutLosesOnlyWhatItHasTorn(t *testing.T) {
