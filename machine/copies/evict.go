@@ -21,6 +21,9 @@ const (
 	refusedTime = time.Minute
 	// A snapshot stays if it holds less than one part in negligibleShare of the store.
 	negligibleShare = 1000
+	// A store is exhausted when one part in exhaustedShare of its reserve is left. Volumes that grow were stopped long
+	// before, so backups are what fills it.
+	exhaustedShare = 4
 )
 
 // evictor asks the cluster to delete automatic snapshots while the machine's store is filling up.
@@ -36,6 +39,8 @@ type candidate struct {
 	holder   *holder
 	snapshot *copiespb.Snapshot
 	held     btrfs.Held
+	// fillsStore is true if its volume has been stopped for filling the store, or has a round that does not fit.
+	fillsStore bool
 }
 
 func (s *Service) evictSnapshots(ctx context.Context) error {
@@ -72,12 +77,23 @@ func (e *evictor) shortage() uint64 {
 	}
 	shortage := e.service.own.get().store.Usage().Excess()
 	for _, r := range c.receivers {
-		// A round that does not fit leaves nothing behind, so the usage does not show it.
-		if r != nil && r.overflowAt.get().After(e.freedAt.Add(cleanTime)) {
+		if e.overflows(r) {
 			shortage = max(shortage, 1)
 		}
 	}
 	return shortage
+}
+
+// overflows reports whether the last round of a receiver, which may be nil, did not fit. Such a round leaves nothing
+// behind, so the usage does not show it.
+func (e *evictor) overflows(r *receiver) bool {
+	return r != nil && r.overflowAt.get().After(e.freedAt.Add(cleanTime))
+}
+
+// fillsStore reports whether a volume is the reason why this store is short of room.
+func (e *evictor) fillsStore(v *copiespb.Volume) bool {
+	isStopped := v.Shortage().IsFull() && v.Shortage().GetOfStore()
+	return isStopped || e.overflows(e.service.cluster.get().receivers[v.GetId()])
 }
 
 // makeRoom evicts as many snapshots as the store needs.
@@ -91,7 +107,7 @@ func (e *evictor) makeRoom(ctx context.Context) {
 		h.warn(ctx, "failed to measure the snapshots", err)
 		candidates = append(candidates, found...)
 	}
-	if len(candidates) == 0 {
+	if len(choose(candidates, 1, store.Room())) == 0 {
 		_ = task.Sleep(ctx, snapshotShare*time.Since(began))
 		return
 	}
@@ -99,7 +115,7 @@ func (e *evictor) makeRoom(ctx context.Context) {
 	defer cancel()
 	candidates[0].holder.warn(ctx, "failed to wait for the room of deleted rounds", store.AwaitCleaner(cleaning))
 	ids := map[*holder][]string{}
-	for _, c := range chooseOldest(candidates, e.shortage()) {
+	for _, c := range choose(candidates, e.shortage(), store.Room()) {
 		ids[c.holder] = append(ids[c.holder], c.snapshot.GetId())
 	}
 	for h := range ids {
@@ -133,7 +149,7 @@ func (e *evictor) candidates(ctx context.Context, store *btrfs.Store, h *holder)
 	v := h.volume()
 	for _, s := range v.GetSnapshots() {
 		r := roundOf(s.GetRound())
-		if v.MayEvict(s) && stored.has(r) && e.refusedAt[s.GetId()].IsZero() {
+		if mayEvict(v, s) && stored.has(r) && e.refusedAt[s.GetId()].IsZero() {
 			snapshots = append(snapshots, s)
 			evictable = evictable.with(r)
 		} else {
@@ -160,10 +176,26 @@ func (e *evictor) candidates(ctx context.Context, store *btrfs.Store, h *holder)
 	var found []candidate
 	for i := range held {
 		if held[i].Total > negligible {
-			found = append(found, candidate{holder: h, snapshot: snapshots[i], held: held[i]})
+			found = append(found, candidate{holder: h, snapshot: snapshots[i], held: held[i], fillsStore: e.fillsStore(v)})
 		}
 	}
 	return found, err
+}
+
+// mayEvict spares a volume's newest backup of any kind, and the one from before its last deployment, which is the way
+// back from that update.
+func mayEvict(v *copiespb.Volume, s *copiespb.Snapshot) bool {
+	var newest, wayBack *copiespb.Snapshot
+	for _, other := range v.GetSnapshots() {
+		if !other.HasServed() {
+			continue
+		}
+		newest = other
+		if other.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT {
+			wayBack = other
+		}
+	}
+	return v.MayEvict(s) && s != newest && s != wayBack
 }
 
 // forkPaths returns the files of a volume in other workspaces, which can share data with its snapshots.
@@ -176,16 +208,34 @@ func (e *evictor) forkPaths(store *btrfs.Store, v *copiespb.Volume) (paths []str
 	return paths
 }
 
-// chooseOldest returns the fewest of the oldest candidates that free some bytes, or else all of them. While there are
-// scheduled backups, it chooses only among those. If they free too little, the next look finds the others.
+// choose returns the candidates that should go to free some bytes. Hourly backups go first, and then the other backups
+// of a volume that fills the store. Its neighbors keep theirs, unless the store is exhausted. If the first group frees
+// too little, the next look finds the second one.
+func choose(candidates []candidate, bytes uint64, room btrfs.Room) []candidate {
+	var hourly, ofFillers []candidate
+	for _, c := range candidates {
+		if c.snapshot.GetKind() == copiespb.Snapshot_KIND_SCHEDULE {
+			hourly = append(hourly, c)
+		} else if c.fillsStore {
+			ofFillers = append(ofFillers, c)
+		}
+	}
+	switch {
+	case len(hourly) > 0:
+		return chooseOldest(hourly, bytes)
+	case len(ofFillers) > 0:
+		return chooseOldest(ofFillers, bytes)
+	case room.Free < room.Reserve/exhaustedShare:
+		return chooseOldest(candidates, min(bytes, room.Reserve/2-room.Free))
+	}
+	return nil
+}
+
+// chooseOldest returns the fewest of the oldest candidates that free some bytes, or else all of them.
 func chooseOldest(candidates []candidate, bytes uint64) []candidate {
 	sorted := slices.SortedStableFunc(slices.Values(candidates), func(a, b candidate) int {
 		return a.snapshot.GetCreatedAt().AsTime().Compare(b.snapshot.GetCreatedAt().AsTime())
 	})
-	isOther := func(c candidate) bool { return c.snapshot.GetKind() != copiespb.Snapshot_KIND_SCHEDULE }
-	if scheduled := slices.DeleteFunc(slices.Clone(sorted), isOther); len(scheduled) > 0 {
-		sorted = scheduled
-	}
 	var freed uint64
 	for i, c := range sorted {
 		if freed >= bytes {

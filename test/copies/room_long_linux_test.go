@@ -47,12 +47,14 @@ func TestAStoreThatFillsUpEvictsTheOldestSnapshotThatMayGo(t *testing.T) {
 	}
 	c.switchOn()
 	c.awaitWriter("a", "b", "c")
-	const automatic = copiespb.Snapshot_KIND_DEPLOYMENT
+	const automatic = copiespb.Snapshot_KIND_SCHEDULE
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "V1", Kind: copiespb.Snapshot_KIND_DEPLOYMENT}, 2)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "V2", Kind: copiespb.Snapshot_KIND_DEPLOYMENT}, 2)
 	c.keepInSnapshot(&copiespb.Snapshot{Id: "RESTORE", Kind: copiespb.Snapshot_KIND_RESTORE}, 2)
-	c.keepInSnapshot(&copiespb.Snapshot{Id: "EMPTY", Kind: automatic}, 0)
-	c.keepInSnapshot(&copiespb.Snapshot{Id: "USED", Kind: automatic, JobId: "job"}, 2)
-	c.keepInSnapshot(&copiespb.Snapshot{Id: "OLD", Kind: automatic}, 40)
-	c.keepInSnapshot(&copiespb.Snapshot{Id: "NEW", Kind: automatic}, 2)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "EMPTY", Kind: automatic, OfCheckpoint: true}, 0)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "USED", Kind: automatic, OfCheckpoint: true, JobId: "job"}, 2)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "OLD", Kind: automatic, OfCheckpoint: true}, 40)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "NEW", Kind: automatic, OfCheckpoint: true}, 2)
 
 	// Something else fills the store of a copy, until 10 MiB must be freed.
 	dir := c.machine("b").config.Store.Dir
@@ -64,7 +66,7 @@ func TestAStoreThatFillsUpEvictsTheOldestSnapshotThatMayGo(t *testing.T) {
 
 	v := c.state()
 	evictions := v.GetEvictions()
-	if len(v.GetSnapshots()) != 4 || len(evictions) != 1 || evictions[0].GetMachine() != "b" {
+	if len(v.GetSnapshots()) != 6 || len(evictions) != 1 || evictions[0].GetMachine() != "b" {
 		t.Errorf("the volume has the snapshots %v, after the evictions %v", v.GetSnapshots(), evictions)
 	}
 }
