@@ -115,6 +115,9 @@ func machineExamples() map[problems.Kind]example {
 		problems.PausedForDisk: {"disk/files/b/paused-for-disk/shop/web/default/logs/", "volume logs has", func(w *world) {
 			w.grow(machinepb.Incident_ACTION_PAUSED, &machinepb.Growth{Volume: "logs"})
 		}},
+		problems.LogsDeleted: {"disk/logs/id-b/", "Server b has deleted log lines", func(w *world) {
+			w.vitals["id-b"].Logs = &clusterpb.LogStatus{History: &clusterpb.LogHistoryStatus{ShortenedAt: in(0)}}
+		}},
 		problems.DiskFull: {"disk/server/id-b//data//", "/data is 98% full", func(w *world) {
 			w.vitals["id-b"].Vitals.Disks = []*runnerpb.Disk{{Path: "/data", Used: 98, Free: 2}}
 		}},
@@ -252,6 +255,9 @@ func dataExamples() map[problems.Kind]example {
 			w.volume("data", func(v *copiespb.Volume) {
 				v.Holder("a").Holding.Shortage = &copiespb.Shortage{OfStore: true, FullAt: in(5 * time.Hour)}
 			})
+		}},
+		problems.BackupsDeleted: {"backup/deleted/shop/default/", "Older backups of shop were deleted", func(w *world) {
+			w.evict("data", 0)
 		}},
 		problems.VolumeAside: {"volume/aside/data/", "b keeps its former files in /old", func(w *world) {
 			w.volume("data", func(v *copiespb.Volume) {

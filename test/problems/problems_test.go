@@ -59,6 +59,45 @@ func TestAFullStoreIsToldOnce(t *testing.T) {
 	admin.sees(nil, "disk/store/b/", "volume/behind/data/") // The store does not explain the copy on c.
 }
 
+// evict records that the store on b has had a backup of a volume deleted.
+func (w *world) evict(volume string, ago time.Duration) {
+	eviction := &copiespb.Eviction{Snapshot: &copiespb.Snapshot{CreatedAt: in(-2 * day)}, Machine: "b", EvictedAt: in(-ago)}
+	w.volume(volume, func(v *copiespb.Volume) { v.Evictions = append(v.Evictions, eviction) })
+}
+
+func TestDeletedBackupsAreToldOnceForADay(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("wiki", "pages")
+	admin := w.login(w.User)
+	w.evict("data", day)
+	admin.sees(nil)
+	w.evict("data", time.Hour)
+	w.evict("pages", time.Hour)
+	admin.sees(nil, "backup/deleted/shop/default/")
+	w.fillStore("b")
+	if status := admin.status(); strings.Count(status, "Older backups of shop were deleted") != 1 {
+		t.Errorf("the status is:\n%s", status)
+	}
+}
+
+func TestOneFaultOfAMachineIsToldOnceForAllVolumes(t *testing.T) {
+	w := newWorld(t)
+	for _, volume := range []string{"files1", "files2", "files3"} {
+		w.deploy("site-"+volume, volume)
+		w.lag(volume, "b", "connection refused")
+		w.volume(volume, func(v *copiespb.Volume) {
+			v.Handover = &copiespb.Handover{Reason: copiespb.Handover_REASON_TAKEOVER, From: "b"}
+		})
+	}
+	w.lag("data", "b", "a path is too long")
+	admin := w.login(w.User)
+	admin.sees(nil, "volume/behind/data/", "volume/behind/files1/", "volume/takeover/files1/")
+	status := admin.status()
+	if strings.Count(status, "connection refused") != 1 || strings.Count(status, "the same goes for 2 other volumes") != 2 {
+		t.Errorf("the status is:\n%s", status)
+	}
+}
+
 func TestFullStoresAreOneMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

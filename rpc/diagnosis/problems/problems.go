@@ -117,6 +117,7 @@ func Find(in Input) *Report {
 	s.checkRepositories()
 	s.checkBucket()
 	s.checkDatabases()
+	s.checkEvictions()
 	s.checkVolumes()
 	s.checkApps()
 	s.checkIncidents()
@@ -159,10 +160,11 @@ type scan struct {
 	projects  []*projectpb.Project  // those that Only selects
 	apps      []*apppb.Ref          // likewise
 	fullDisks map[filesystem]string // the keys of their problems
+	alike     map[string]*sharedFault
 }
 
 func newScan(in Input) *scan {
-	s := &scan{Input: in, fullDisks: map[filesystem]string{}, Report: &Report{
+	s := &scan{Input: in, fullDisks: map[filesystem]string{}, alike: map[string]*sharedFault{}, Report: &Report{
 		byKey:    map[string]*Problem{},
 		alerts:   map[string]*notifypb.Event{},
 		warnings: map[string][]string{},

@@ -40,6 +40,7 @@ func (s *scan) checkServers() {
 		if m.Server != nil {
 			s.checkServer(m, impact)
 			s.checkVitals(m)
+			s.checkLogHistory(m)
 		}
 	}
 	s.checkQuorum(quorum, impact)

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/amount"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -175,7 +176,11 @@ func (s *scan) checkCopies(v *copiespb.Volume, ref *apppb.Ref, all []state.Troub
 			if s.State.IsDisposable(v.GetProject(), v.GetWorkspace()) {
 				p.Hold = Never
 			}
-			s.add(p)
+			if c.kind == VolumeAlone || c.kind == VolumeBehind {
+				s.addShared(p, faultOf(v, machines))
+			} else {
+				s.add(p)
+			}
 		case len(all) > 0 && all[0].Kind == state.TroubleStopped:
 			s.unknown(key) // Only a writer knows how its copies are.
 		case c.kind == VolumeFilling && v.Shortage().IsFull():
@@ -184,6 +189,47 @@ func (s *scan) checkCopies(v *copiespb.Volume, ref *apppb.Ref, all []state.Troub
 			s.ended(key, volumeName(ref)+c.endTitle, "")
 		}
 	}
+}
+
+// sharedFault is the first problem that a fault of machines has caused for a volume.
+type sharedFault struct {
+	first  *Problem
+	detail string // its own
+	others int
+}
+
+// addShared adds a problem of a volume. If no other problem explains it, the first volume that has the same kind of
+// problem from the same fault stands for all of them.
+func (s *scan) addShared(p *Problem, fault string) {
+	if p.Cause != "" || p.Hold == Never || fault == "" {
+		s.add(p)
+		return
+	}
+	key := string(p.Kind) + "/" + fault
+	shared := s.alike[key]
+	if shared != nil {
+		p.Cause = shared.first.Key
+	}
+	s.add(p)
+	switch {
+	case s.byKey[p.Key] != p: // It was left out.
+	case shared == nil:
+		s.alike[key] = &sharedFault{first: p, detail: p.Detail}
+	default:
+		shared.others++
+		shared.first.Detail = shared.detail + "; the same goes for " + amount.Count(shared.others, "other volume")
+	}
+}
+
+// faultOf identifies the machines that fail a volume, with the errors that its writer has reported. Volumes with other
+// errors need other remedies.
+func faultOf(v *copiespb.Volume, machines []string) string {
+	holding := v.Holder(v.GetWriter()).GetHolding()
+	fault := distinct(machines) + holding.GetProblem()
+	for _, lag := range holding.GetLags() {
+		fault += lag.GetProblem()
+	}
+	return fault
 }
 
 // causeOn returns the key of a problem that explains why machines fail a volume, or "" unless each of them has one.
@@ -211,7 +257,7 @@ func (s *scan) checkTakeover(v *copiespb.Volume, ref *apppb.Ref) {
 	switch {
 	case s.State.IsDisposable(v.GetProject(), v.GetWorkspace()):
 	case h.GetReason() == copiespb.Handover_REASON_TAKEOVER && isRecent:
-		s.add(&Problem{
+		p := &Problem{
 			Key:     key,
 			Kind:    VolumeTakenOver,
 			Subject: inProject("volume", ref),
@@ -221,7 +267,8 @@ func (s *scan) checkTakeover(v *copiespb.Volume, ref *apppb.Ref) {
 			Remedy:  commandLine("volume list", workspaceOf(ref)),
 			Cause:   s.causeAmong(offKey(h.GetFrom()), s.causeOn(v, []string{h.GetFrom()}, VolumeTakenOver)),
 			Since:   h.GetStartedAt(),
-		})
+		}
+		s.addShared(p, h.GetFrom())
 	case s.byKey[offKey(h.GetFrom())] != nil:
 		s.unknown(key) // Its end is no news while the former writer is off.
 	default:
