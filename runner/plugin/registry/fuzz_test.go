@@ -29,3 +29,22 @@ func FuzzResponse(f *testing.F) {
 		}
 	})
 }
+
+// FuzzVersions checks that no tag follows itself, and that no two tags follow each other.
+func FuzzVersions(f *testing.F) {
+	f.Add("1.2-ls3", "1.2-ls4")
+	f.Add("2.0.0-rc1", "v2.0.0")
+	f.Add("1-9f8e7d6", "1-1234567")
+	f.Fuzz(func(t *testing.T, first, second string) {
+		a, isFirstValid := parseVersion(first)
+		b, isSecondValid := parseVersion(second)
+		if !isFirstValid || !isSecondValid {
+			return
+		}
+		for _, follows := range []func(a, b version) bool{version.follows, version.followsInOtherForm} {
+			if follows(a, a) || (follows(a, b) && follows(b, a)) {
+				t.Errorf("%q and %q have no order", first, second)
+			}
+		}
+	})
+}

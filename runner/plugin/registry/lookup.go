@@ -1,7 +1,11 @@
 package registry
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"net/http"
+	"net/url"
 	"runtime"
 	"slices"
 	"sync"
@@ -11,17 +15,11 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
-	"waypoint/errs"
 	"waypoint/runner/plugin"
 )
 
-const (
-	// lookupTimeout is how long one server may take for one question, with all of its pages.
-	lookupTimeout = 2 * time.Minute
-	// A list of tags that exceeds one of these limits is an error, because its end may have the newest version.
-	maxTagPages = 200
-	maxTags     = 200_000
-)
+// lookupTimeout is how long one server may take for one question, unless the question has a timeout.
+const lookupTimeout = 2 * time.Minute
 
 // Lookup asks registries about tags, and asks each question once. It is not safe for concurrent use.
 type Lookup struct {
@@ -42,6 +40,7 @@ type Query struct {
 type question struct {
 	what, subject, login    string
 	insecure, runnersLogins bool
+	timeout                 time.Duration
 }
 
 type answer struct {
@@ -53,7 +52,7 @@ type answer struct {
 type request func(context.Context, *remote.Puller, name.Reference) ([]string, error)
 
 // Digest returns the digest that a tag has now, which may be that of an index. It sends a HEAD request, which Docker
-// Hub does not count as a pull.
+// Hub does not count as a pull. If the answer has no digest, it sends a GET request.
 func (l *Lookup) Digest(ctx context.Context, q Query) (string, error) {
 	ref, err := parse("docker-pull", q.Image)
 	if err != nil {
@@ -64,21 +63,6 @@ func (l *Lookup) Digest(ctx context.Context, q Query) (string, error) {
 		return "", err
 	}
 	return digests[0], nil
-}
-
-// NewerVersions returns the highest tag of the same major version and the highest of all, as far as these are newer and
-// have the form of the image's tag. For a tag without a number it asks nothing.
-func (l *Lookup) NewerVersions(ctx context.Context, q Query) ([]string, error) {
-	ref, err := parse("docker-pull", q.Image)
-	if err != nil {
-		return nil, err
-	}
-	current, ok := parseVersion(ref.Identifier())
-	if !ok {
-		return nil, nil
-	}
-	tags, err := l.ask(ctx, q, question{what: "list the versions of", subject: ref.Context().Name()}, ref, listTags)
-	return current.newer(tags), err
 }
 
 // SameBuild reports whether two digests in an image's repository are known to give this machine the same image. The
@@ -108,7 +92,7 @@ func (l *Lookup) ask(ctx context.Context, q Query, key question, ref name.Refere
 	}
 	origin, mirrors := access{login: key.login, insecure: key.insecure, engine: l.Engine}.endpoints(ctx, ref)
 	for _, server := range append(mirrors, origin) {
-		got.values, got.err = l.askServer(ctx, server, ref, send)
+		got.values, got.err = l.askServer(ctx, server, ref, send, cmp.Or(key.timeout, lookupTimeout))
 		if got.err == nil {
 			break
 		}
@@ -121,8 +105,10 @@ func (l *Lookup) ask(ctx context.Context, q Query, key question, ref name.Refere
 	return got.values, got.err
 }
 
-func (l *Lookup) askServer(ctx context.Context, server endpoint, ref name.Reference, send request) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+func (l *Lookup) askServer(
+	ctx context.Context, server endpoint, ref name.Reference, send request, timeout time.Duration,
+) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ref, options, err := server.open(ctx, ref, rateLimited{next: server.guarded(), refused: &l.refused})
 	if err != nil {
@@ -137,7 +123,16 @@ func (l *Lookup) askServer(ctx context.Context, server endpoint, ref name.Refere
 }
 
 func headDigest(ctx context.Context, puller *remote.Puller, ref name.Reference) ([]string, error) {
-	found, err := puller.Head(ctx, ref)
+	head, err := puller.Head(ctx, ref)
+	if err == nil {
+		return []string{head.Digest.String()}, nil
+	}
+	_, hasNoAnswer := errors.AsType[*url.Error](err)
+	if hasNoAnswer || statusOf(err) == http.StatusNotFound || statusOf(err) == http.StatusUnauthorized {
+		return nil, err
+	}
+	// Some registries and proxies leave out the header with the digest, or refuse the method.
+	found, err := puller.Get(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -158,22 +153,4 @@ func platformDigest(ctx context.Context, puller *remote.Puller, ref name.Referen
 		return nil, err
 	}
 	return []string{digest.String()}, nil
-}
-
-func listTags(ctx context.Context, puller *remote.Puller, ref name.Reference) (tags []string, _ error) {
-	lister, err := puller.Lister(ctx, ref.Context())
-	if err != nil {
-		return nil, err
-	}
-	for pages := 0; lister.HasNext(); pages++ {
-		if pages == maxTagPages || len(tags) > maxTags {
-			return nil, errs.New(errs.Exhausted, "%s has too many tags to look for newer versions", ref.Context())
-		}
-		page, err := lister.Next(ctx)
-		if err != nil {
-			return nil, err
-		}
-		tags = append(tags, slices.DeleteFunc(page.Tags, func(tag string) bool { return len(tag) > maxTag })...)
-	}
-	return tags, nil
 }

@@ -38,12 +38,12 @@ func TestLookupAsksOnceAndPullsNothing(t *testing.T) {
 	for range 2 {
 		digest, err := l.Digest(t.Context(), s.query(t, "web:1.0"))
 		must.NoError(t, err)
-		newer, err := l.NewerVersions(t.Context(), s.query(t, "web:1.0"))
+		newer, err := l.NewerVersions(t.Context(), s.query(t, "web:1.0"), "1.1")
 		if digest != want.String() || !slices.Equal(newer, []string{"1.1"}) {
 			t.Errorf("got %s, %v and %v", digest, newer, err)
 		}
 	}
-	if s.count("HEAD", "/1.0") != before+1 || s.count("GET", "/list") != 1 || s.count("GET", "/1.0") != 0 {
+	if s.count("HEAD", "/1.0") != before+1 || s.count("GET", "/list") != 1 || s.count("GET", "/1.0")+s.count("GET", "/1.1") != 0 {
 		t.Errorf("the requests are %v", s.requests)
 	}
 }
@@ -92,11 +92,97 @@ func TestListsOfTagsArePagedAndBounded(t *testing.T) {
 		fmt.Fprintf(w, `{"tags": ["%d"]}`, last+1)
 	}))
 	var l Lookup
-	if newer, err := l.NewerVersions(t.Context(), Query{Image: host + "/web:1"}); !slices.Equal(newer, []string{"4"}) {
+	if newer, err := l.NewerVersions(t.Context(), Query{Image: host + "/web:1"}, "4"); !slices.Equal(newer, []string{"4"}) {
 		t.Errorf("got %v and %v", newer, err)
 	}
 	if _, err := l.NewerVersions(t.Context(), Query{Image: host + "/endless:1"}); !errs.Is(err, errs.Exhausted) {
 		t.Errorf("an endless list: %v", err)
+	}
+}
+
+// serveTags lists tags in their order, in pages. It counts the pages.
+func serveTags(t *testing.T, tags []string, pageSize int) (host string, pages *atomic.Int64) {
+	positions := map[string]int{}
+	for i, tag := range tags {
+		positions[tag] = i + 1
+	}
+	pages = new(atomic.Int64)
+	return serve(t, "127.0.0.1", (*httptest.Server).Start, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v2/" {
+			return
+		}
+		pages.Add(1)
+		page := tags[positions[r.FormValue("last")]:]
+		if len(page) > pageSize {
+			page = page[:pageSize]
+			w.Header().Set("Link", fmt.Sprintf(`<%s?last=%s>; rel="next"`, r.URL.Path, page[pageSize-1]))
+		}
+		fmt.Fprintf(w, `{"tags": ["%s"]}`, strings.Join(page, `", "`))
+	})), pages
+}
+
+func TestAVersionIsFoundAfterManyOtherTags(t *testing.T) {
+	var tags []string
+	for i := range 210_000 {
+		tags = append(tags, fmt.Sprintf("a%06x", i))
+	}
+	host, _ := serveTags(t, append(tags, "v2.1.0"), 1000)
+	newer, err := new(Lookup).NewerVersions(t.Context(), Query{Image: host + "/photos:v2.0.0"}, "v2.1.0")
+	if err != nil || !slices.Equal(newer, []string{"v2.1.0"}) {
+		t.Errorf("got %v and %v", newer, err)
+	}
+}
+
+func TestALongListByAgeGoesOnAtTheServingTag(t *testing.T) {
+	var tags []string
+	for i := range 100 {
+		tags = append(tags, fmt.Sprint("v", i))
+	}
+	for serving, want := range map[string]int64{"v95": pagesBeforeSkip + 2, "v3": 50} {
+		host, pages := serveTags(t, tags, 2)
+		puller, err := remote.NewPuller()
+		must.NoError(t, err)
+		ref, err := parse("docker-pull", host+"/photos")
+		must.NoError(t, err)
+		got, err := tagList{skipTo: serving}.read(t.Context(), puller, ref)
+		must.NoError(t, err)
+		later := tags[slices.Index(tags, serving)+1:]
+		if pages.Load() != want || !slices.Equal(got[len(got)-len(later):], later) {
+			t.Errorf("from %s: %d pages have %v", serving, pages.Load(), got)
+		}
+	}
+}
+
+func TestNewerVersionsHaveRecentImagesForThisMachine(t *testing.T) {
+	s := newServer(t)
+	for tag, year := range map[string]int{"3.0": 2025, "3.1": 2025, "16.04": 2017} {
+		dated, err := mutate.CreatedAt(newImage(t), v1.Time{Time: time.Date(year, 5, 1, 0, 0, 0, 0, time.UTC)})
+		must.NoError(t, err)
+		must.NoError(t, remote.Write(s.tag(t, "web:"+tag), dated, login))
+	}
+	foreign := mutate.IndexAddendum{Add: newImage(t), Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "windows"}}}
+	must.NoError(t, remote.WriteIndex(s.tag(t, "web:3.2"), mutate.AppendManifests(empty.Index, foreign), login))
+	newer, err := new(Lookup).NewerVersions(t.Context(), s.query(t, "web:3.0"))
+	if err != nil || !slices.Equal(newer, []string{"3.1"}) {
+		t.Errorf("got %v and %v", newer, err)
+	}
+}
+
+func TestDigestComesFromGetIfHeadHasNone(t *testing.T) {
+	const manifest = `{"schemaVersion": 2}`
+	want, _, err := v1.SHA256(strings.NewReader(manifest))
+	must.NoError(t, err)
+	for _, status := range []int{http.StatusOK, http.StatusMethodNotAllowed} {
+		host := serve(t, "127.0.0.1", (*httptest.Server).Start, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/vnd.oci.image.manifest.v1+json")
+			if r.Method == http.MethodHead {
+				w.WriteHeader(status)
+			}
+			fmt.Fprint(w, manifest)
+		}))
+		if got, err := new(Lookup).Digest(t.Context(), Query{Image: host + "/web"}); got != want.String() {
+			t.Errorf("after HEAD with status %d: got %q and %v", status, got, err)
+		}
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 const (
 	// maxRetryAfter is the longest pause that a lookup makes for a registry.
 	maxRetryAfter = 20 * time.Second
-	// maxAnswer is how many bytes of one answer a lookup reads.
-	maxAnswer = 16 << 20
+	// maxAnswer is how many bytes of one answer a lookup reads. Some registries list all tags in one answer.
+	maxAnswer = 64 << 20
 )
 
 // rateLimited is a transport for requests that can be put off. After the status 429 it repeats a request once, if the

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -86,16 +87,19 @@ func (p Push) fetch(ctx context.Context, built *plugin.Artifact) (remote.Taggabl
 	if err != nil {
 		return nil, err
 	}
-	var content remote.Taggable
-	if found.MediaType.IsIndex() {
-		content, err = found.ImageIndex()
-	} else {
-		content, err = found.Image()
-	}
+	content, err := contentOf(found)
 	if err != nil {
 		return nil, explain(ctx, "read image", ref, err)
 	}
 	return content, nil
+}
+
+// contentOf returns the image or the index that a registry has described.
+func contentOf(found *remote.Descriptor) (remote.Taggable, error) {
+	if found.MediaType.IsIndex() {
+		return found.ImageIndex()
+	}
+	return found.Image()
 }
 
 // Image returns an image for a platform. Its layers are read when they are needed, with the logins
@@ -158,6 +162,9 @@ func (p Push) tag(ctx context.Context, req *plugin.PushRequest, target name.Tag,
 	return tagged, p.load(ctx, target, single, filepath.Join(dir, "archive"))
 }
 
+// errNoImage says that an index has no image for a platform.
+var errNoImage = errors.New("there is none")
+
 // forThisMachine returns an image as it is, and of an index the image for Linux on this machine's architecture.
 func forThisMachine(content remote.Taggable) (v1.Image, error) {
 	index, ok := content.(v1.ImageIndex)
@@ -168,7 +175,7 @@ func forThisMachine(content remote.Taggable) (v1.Image, error) {
 	fits := func(d v1.Descriptor) bool { return d.Platform != nil && d.Platform.Satisfies(platform) }
 	found, err := partial.FindImages(index, fits)
 	if err == nil && len(found) == 0 {
-		err = errs.New(errs.Invalid, "there is none for %s", platform)
+		err = errs.New(errs.Invalid, "%w for %s", errNoImage, platform)
 	}
 	if err != nil {
 		return nil, err

@@ -1,62 +1,149 @@
 package registry
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-var versionPattern = regexp.MustCompile(`^(\D*)(\d+(?:\.\d+)*)([\w.-]*)$`)
+// commitMark stands for the hash of a commit in a tag. No tag has this character.
+const commitMark = "@"
 
-// version is a tag with numbers, such as "v1.27-alpine".
+var (
+	versionPattern = regexp.MustCompile(`^(\D*)(\d+(?:\.\d+)*)([\w.@-]*)$`)
+	numberPattern  = regexp.MustCompile(`\d+`)
+	wordPattern    = regexp.MustCompile(`[[:alnum:]]+`)
+	// hashPattern also matches the hash in the output of "git describe", which begins with "g".
+	hashPattern = regexp.MustCompile(`^g?[0-9a-f]{7,}$`)
+	// longNumber matches a date, or a hash that happens to have only digits.
+	longNumber        = regexp.MustCompile(`\d{7,}`)
+	variantPattern    = regexp.MustCompile(`[a-z]{2}`)
+	prereleasePattern = regexp.MustCompile(`^[.-]?(alpha|beta|rc)[.-]?\d*$`)
+)
+
+// version is a tag with numbers, such as "v1.27-alpine3.20" or "3.1.4-ls201".
 type version struct {
 	tag            string
-	prefix, suffix string
-	numbers        []uint64
+	prefix, suffix string   // with commitMark in place of hashes
+	numbers        []uint64 // those between prefix and suffix
+	suffixNumbers  []uint64
+	suffixForm     string // the suffix without its numbers
 	majorDigits    int
 }
 
+// markCommits replaces the hashes of commits in a tag, because their digits have no order.
+func markCommits(tag string) string {
+	return wordPattern.ReplaceAllStringFunc(tag, func(word string) string {
+		if hashPattern.MatchString(word) && strings.ContainsAny(word, "abcdefg") {
+			return commitMark
+		}
+		return word
+	})
+}
+
 func parseVersion(tag string) (_ version, ok bool) {
-	parts := versionPattern.FindStringSubmatch(tag)
-	if parts == nil || len(tag) > maxTag {
+	if len(tag) > maxTag || strings.Contains(tag, commitMark) {
 		return version{}, false
 	}
-	fields := strings.Split(parts[2], ".")
-	v := version{tag: tag, prefix: parts[1], suffix: parts[3], majorDigits: len(fields[0])}
-	for _, field := range fields {
-		number, err := strconv.ParseUint(field, 10, 64)
+	parts := versionPattern.FindStringSubmatch(markCommits(tag))
+	if parts == nil {
+		return version{}, false
+	}
+	major, _, _ := strings.Cut(parts[2], ".")
+	numbers, ok := numbersIn(parts[2])
+	suffixNumbers, _ := numbersIn(parts[3])
+	return version{
+		tag:           tag,
+		prefix:        parts[1],
+		suffix:        parts[3],
+		numbers:       numbers,
+		suffixNumbers: suffixNumbers,
+		suffixForm:    numberPattern.ReplaceAllString(longNumber.ReplaceAllString(parts[3], commitMark), "#"),
+		majorDigits:   len(major),
+	}, ok
+}
+
+// numbersIn returns the numbers in a text, or false if one of them is too large.
+func numbersIn(text string) (numbers []uint64, ok bool) {
+	for _, digits := range numberPattern.FindAllString(text, -1) {
+		number, err := strconv.ParseUint(digits, 10, 64)
 		if err != nil {
-			return version{}, false
+			return nil, false
 		}
-		v.numbers = append(v.numbers, number)
+		numbers = append(numbers, number)
 	}
-	return v, true
+	return numbers, true
 }
 
-// hasFormOf reports whether two tags have the same prefix, suffix and precision. A first number that is much longer is
-// a date or the number of a build: "20240329" does not follow "3".
-func (v version) hasFormOf(current version) bool {
-	return v.prefix == current.prefix && v.suffix == current.suffix && len(v.numbers) == len(current.numbers) &&
-		v.majorDigits <= current.majorDigits+1
+// NamesOnlyCommit reports whether an image's tag has the hash of a commit and no version, as "sha-1a2b3c4" does.
+func NamesOnlyCommit(image string) bool {
+	ref, err := parse("docker-pull", image)
+	if err != nil {
+		return false
+	}
+	_, isVersion := parseVersion(ref.Identifier())
+	return !isVersion && strings.Contains(markCommits(ref.Identifier()), commitMark)
 }
 
-func (v version) isAfter(other version) bool { return slices.Compare(v.numbers, other.numbers) > 0 }
+func (v version) major() uint64 { return v.numbers[0] }
 
-// newer returns the highest tag of the same major version and the highest of all, as far as these are higher than v.
-func (v version) newer(tags []string) []string {
-	sameMajor, highest := v, v
+// hasScaleOf reports whether the first numbers of two tags count the same thing. A much longer one is a date or the
+// number of a build: "20240329" does not follow "3".
+func (v version) hasScaleOf(current version) bool { return v.majorDigits <= current.majorDigits+1 }
+
+// follows reports whether v is higher than the current tag, and differs from it only in its numbers and hashes.
+func (v version) follows(current version) bool {
+	hasForm := v.prefix == current.prefix && v.suffixForm == current.suffixForm && len(v.numbers) == len(current.numbers)
+	if !hasForm || !v.hasScaleOf(current) {
+		return false
+	}
+	if order := slices.Compare(v.numbers, current.numbers); order != 0 {
+		return order > 0
+	}
+	areComparable := len(v.suffixNumbers) == len(current.suffixNumbers)
+	return areComparable && slices.Compare(v.suffixNumbers, current.suffixNumbers) > 0
+}
+
+// followsInOtherForm reports whether v is a later release although its publisher has changed the form of the tags. It
+// may have gained or lost a "v" or a number, and may have lost the suffix.
+func (v version) followsInOtherForm(current version) bool {
+	hasPrefix := strings.TrimSuffix(v.prefix, "v") == strings.TrimSuffix(current.prefix, "v")
+	hasSuffix := v.suffix == "" || v.suffixForm == current.suffixForm
+	mayBeBuildNumber := len(v.numbers) == 1 && len(current.numbers) > 1
+	if !hasPrefix || !hasSuffix || mayBeBuildNumber || !v.hasScaleOf(current) {
+		return false
+	}
+	// Only the numbers that both have count, because "1.2" may mean the same image as "1.2.5".
+	shared := min(len(v.numbers), len(current.numbers))
+	order := slices.Compare(v.numbers[:shared], current.numbers[:shared])
+	endsPrerelease := prereleasePattern.MatchString(current.suffix) && v.suffix == "" && len(v.numbers) >= len(current.numbers)
+	return order > 0 || (order == 0 && endsPrerelease)
+}
+
+// successors returns the tags that follow v by a rule, the highest one first. Among those with the same version, the
+// variant of v comes first: "0.8-pg16" is the successor of "0.7-pg16", and "0.8-pg17" is not.
+func (v version) successors(tags []string, follows func(other, current version) bool) (list []version) {
 	for _, tag := range tags {
-		other, ok := parseVersion(tag)
-		if !ok || !other.hasFormOf(v) {
-			continue
-		}
-		if other.numbers[0] == v.numbers[0] && other.isAfter(sameMajor) {
-			sameMajor = other
-		}
-		if other.isAfter(highest) {
-			highest = other
+		if other, ok := parseVersion(tag); ok && follows(other, v) {
+			list = append(list, other)
 		}
 	}
-	return slices.Compact([]string{v.tag, sameMajor.tag, highest.tag})[1:]
+	isVariant := variantPattern.MatchString(v.suffix)
+	preference := func(other version) int {
+		if isVariant && other.suffix == v.suffix {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(list, func(a, b version) int {
+		return cmp.Or(
+			slices.Compare(b.numbers, a.numbers),
+			preference(b)-preference(a),
+			slices.Compare(b.suffixNumbers, a.suffixNumbers),
+			cmp.Compare(b.tag, a.tag),
+		)
+	})
+	return list
 }
