@@ -6,12 +6,14 @@ package image
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 
+	"waypoint/api/deploymentpb"
 	"waypoint/api/imagepb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
@@ -110,14 +112,29 @@ func (s *Service) InUse(ctx context.Context, req *imagepb.InUseRequest) (*imagep
 				reply.Digests = append(reply.Digests, digest)
 			}
 		}
+		for _, c := range state.KeptCheckpoints(tx, "", "") {
+			for _, app := range c.GetApps() {
+				addSource(reply, tx.Recipe(app.GetDeploymentId()).GetOrigin())
+			}
+		}
 	}
 	for _, d := range list {
+		addSource(reply, tx.Recipe(d.GetId()).GetOrigin())
 		reply.Deployments = append(reply.Deployments, d.GetId())
 		if digest := tx.Artifact(d.GetArtifactId()).GetImage().GetDigest(); digest != "" {
 			reply.Digests = append(reply.Digests, digest)
 		}
 	}
+	slices.Sort(reply.Sources)
+	reply.Sources = slices.Compact(reply.Sources)
 	return reply, nil
+}
+
+// addSource adds the build of a tag to a reply, if it has come from a registry. The origin may be nil.
+func addSource(reply *imagepb.InUseResponse, origin *deploymentpb.Origin) {
+	if origin.GetName() != "" && origin.GetDigest() != "" && origin.GetPullPolicy() != "never" {
+		reply.Sources = append(reply.Sources, origin.GetName()+"@"+origin.GetDigest())
+	}
 }
 
 const digestSize = len("sha256:") + 64

@@ -83,9 +83,10 @@ func (s ImageStore) removeUntagged(ctx context.Context, id string) {
 
 // RemovePulled removes images that the engine has pulled for deployments, as each machine of a swarm does by itself.
 // These are the images from the registry at the address from, such as "127.0.0.1:9705", the images that were built for
-// an app, and other versions of the images that instances run here. An image stays if it has a tag or a container, or
-// if keep returns true for one of its digests.
-func (Images) RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error {
+// an app, and other versions of the images that instances run here or of the followed tags. An update pulls the latter
+// by their digests, and the instances then run copies with the entrypoint. An image stays if it has a tag or a
+// container, or if keep returns true for one of its digests.
+func (Images) RemovePulled(ctx context.Context, from string, followed []string, keep func(digest string) bool) error {
 	e, err := Connect(ctx)
 	if err != nil {
 		return err
@@ -97,6 +98,9 @@ func (Images) RemovePulled(ctx context.Context, from string, keep func(digest st
 	}
 	used := usedImages(containers)
 	deployed := map[string]bool{} // the repositories of the images that instances run
+	for _, tag := range followed {
+		deployed[repositoryOf(tag)] = true
+	}
 	for _, c := range containers {
 		if c.Labels[LabelDeployment] != "" {
 			deployed[repositoryOf(c.Image)] = true

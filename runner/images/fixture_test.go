@@ -22,6 +22,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/imagepb"
+	"waypoint/api/recipepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
@@ -218,6 +219,7 @@ func (c *nodes) deployment(id, digest string, status deploymentpb.Status) {
 	entry := c.Store.Begin()
 	state.Put(entry.Command(), &deploymentpb.Artifact{Id: id, App: ref, Image: &deploymentpb.Image{Digest: digest}})
 	state.Put(entry.Command(), &deploymentpb.Deployment{Id: id, App: ref, ArtifactId: id, Status: status})
+	state.Put(entry.Command(), &recipepb.Recipe{Id: id, App: ref, Origin: &deploymentpb.Origin{Name: "web:1", Digest: id}})
 	entry.Commit(index+1, time.Now())
 }
 

@@ -41,7 +41,7 @@ type Config struct {
 
 // Engine is what the registry needs of a Docker engine. engine.Images implements it.
 type Engine interface {
-	RemovePulled(ctx context.Context, from string, keep func(digest string) bool) error
+	RemovePulled(ctx context.Context, from string, followed []string, keep func(digest string) bool) error
 }
 
 const (

@@ -267,8 +267,11 @@ func TestOnlyImagesInUseAreKept(t *testing.T) {
 		must.NoError(t, rest.store.eachFile(dir, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, soon.Add(-24*time.Hour)) }))
 	}
 	used, err := rest.pruneOnce(t.Context(), soon.Add(-2*time.Hour))
-	if err != nil || len(used) != 2 {
+	if err != nil || len(used.digests) != 2 {
 		t.Errorf("the engine is to keep %v, %v", used, err)
+	}
+	if len(used.sources) != 2 || !slices.Contains(used.sources, "web:1@"+tagged) || !slices.Contains(used.sources, "web:1@"+built) {
+		t.Errorf("the sources are %v, want those of the deployments that exist", used.sources)
 	}
 	if got := remaining(); !slices.Equal(got, []bool{true, true, false, false}) {
 		t.Errorf("kept %v, want the images of the deployments that exist", got)

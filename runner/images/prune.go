@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,11 +20,11 @@ const (
 
 // prune regularly deletes images that are not used, in the registry and its engine, until ctx ends.
 func (r *Registry) prune(ctx context.Context, c *cluster) error {
-	var idle map[string]bool
+	var history engineHistory
 	for range pace.Ticks(ctx, pruneEvery) {
-		used, err := c.pruneOnce(ctx, time.Now().Add(-r.cfg.Unused))
+		needed, err := c.pruneOnce(ctx, time.Now().Add(-r.cfg.Unused))
 		if err == nil {
-			idle, err = r.pruneEngine(ctx, used, idle)
+			err = r.pruneEngine(ctx, needed, &history)
 		}
 		if err != nil {
 			r.cfg.Logger.Warn("cannot delete unused images", "error", err)
@@ -32,45 +33,65 @@ func (r *Registry) prune(ctx context.Context, c *cluster) error {
 	return nil
 }
 
+// usage says which images the deployments need.
+type usage struct {
+	digests map[string]bool
+	sources []string // as in imagepb.InUseResponse
+}
+
+// engineHistory is what pruneEngine remembers between its calls.
+type engineHistory struct {
+	idle map[string]bool // the digests of the images that nothing used at the last call
+	// tags are those that apps have followed. They stay after their apps, whose last builds are still to be removed.
+	tags []string
+}
+
 // pruneEngine removes the images that the engine has pulled and that neither a deployment nor a container uses. It
-// returns the digests of such idle images, and removes only those that were idle at the last call too, because a new
-// image may be about to get its container.
-func (r *Registry) pruneEngine(ctx context.Context, used, wasIdle map[string]bool) (idle map[string]bool, err error) {
+// removes only those that were idle at the last call too, because a new image may be about to get its container.
+func (r *Registry) pruneEngine(ctx context.Context, needed usage, history *engineHistory) error {
 	if r.cfg.Engine == nil {
-		return nil, nil
+		return nil
 	}
-	idle = map[string]bool{}
+	isSource := map[string]bool{}
+	for _, source := range needed.sources {
+		tag, digest, _ := strings.Cut(source, "@")
+		isSource[digest] = true
+		if !slices.Contains(history.tags, tag) {
+			history.tags = append(history.tags, tag)
+		}
+	}
+	wasIdle := history.idle
+	history.idle = map[string]bool{}
 	keep := func(digest string) bool {
-		idle[digest] = !used[digest]
-		return used[digest] || !wasIdle[digest]
+		isUsed := needed.digests[digest] || isSource[digest]
+		history.idle[digest] = !isUsed
+		return isUsed || !wasIdle[digest]
 	}
-	err = r.cfg.Engine.RemovePulled(ctx, r.Addr(), keep)
-	return idle, err
+	return r.cfg.Engine.RemovePulled(ctx, r.Addr(), history.tags, keep)
 }
 
 // pruneOnce deletes the files that were last used before a time and belong to no deployment. It deletes nothing if the
-// cluster does not say which images are in use. It returns the digests of the deployments' images, as far as it knows
-// them.
-func (c *cluster) pruneOnce(ctx context.Context, before time.Time) (used map[string]bool, err error) {
+// cluster does not say which images are in use. It returns the deployments' images, as far as it knows them.
+func (c *cluster) pruneOnce(ctx context.Context, before time.Time) (usage, error) {
 	ctx, cancel := context.WithTimeout(ctx, pruneTimeout)
 	defer cancel()
 	inUse, err := c.api.InUse(ctx, &imagepb.InUseRequest{})
 	if err != nil {
-		return nil, err
+		return usage{}, err
 	}
-	used = map[string]bool{}
+	used := map[string]bool{}
 	for _, text := range inUse.GetDigests() {
 		if digest, err := parseDigest(text); err == nil {
 			used[text] = true
 			if err := c.store.touchImage(digest); err != nil {
-				return nil, err
+				return usage{}, err
 			}
 		}
 	}
 	if err := c.touchTagged(inUse.GetDeployments(), used); err != nil {
-		return nil, err
+		return usage{}, err
 	}
-	return used, c.deleteBefore(before)
+	return usage{digests: used, sources: inUse.GetSources()}, c.deleteBefore(before)
 }
 
 // deleteBefore deletes what was last used before a time.

@@ -32,7 +32,7 @@ func TestMachineRemovesWhatItHasPulled(t *testing.T) {
 	}
 	defer dockerd.Docker(t, "rm", dockerd.Docker(t, "create", "--label="+engine.LabelDeployment+"=1", names["runs"], "true"))
 	imitateContainerd(b)
-	must.NoError(t, engine.Images{}.RemovePulled(t.Context(), registry.LoopbackAddr, func(digest string) bool { return strings.HasSuffix(names["rollback"], digest) }))
+	must.NoError(t, engine.Images{}.RemovePulled(t.Context(), registry.LoopbackAddr, nil, func(digest string) bool { return strings.HasSuffix(names["rollback"], digest) }))
 	for kind, name := range names {
 		if _, err := b.engine().Images.Inspect(t.Context(), name); (err != nil) != (kind == "old") {
 			t.Errorf("the image %q: %v", kind, err)
