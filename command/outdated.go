@@ -164,7 +164,8 @@ func showImages(out io.Writer, env *cli.Env, w *outdatedpb.Workspace) error {
 	table := output.NewTable("NAME", "IMAGE", "STATUS", "NEWER VERSIONS")
 	for _, image := range w.GetImages() {
 		table.Row(image.GetName(), image.GetTag(), image.Summary(), strings.Join(image.GetFinding().GetNewerVersions(), ", "))
-		table.Below(strings.TrimSpace(image.GetNote() + " " + image.Failure()))
+		reason := strings.TrimSpace(image.GetNote() + " " + image.Failure())
+		table.Below(strings.TrimSpace(reason + "\n" + image.GetFinding().GetCaveat()))
 	}
 	return table.Write(out)
 }

@@ -18,6 +18,7 @@ func TestOutdatedShowsFindingsAndSetsSchedules(t *testing.T) {
 		Images: []*outdatedpb.Image{
 			{Name: "db", Tag: "pg:16", State: outdatedpb.State_STATE_CURRENT, Finding: &outdatedpb.Finding{NewerVersions: []string{"18"}}},
 			{Name: "web", Tag: "web:1.0", State: outdatedpb.State_STATE_OUTDATED, Finding: &outdatedpb.Finding{NewerVersions: []string{"1.2", "2.0"}}},
+			{Name: "wp", Tag: "wp:6", State: outdatedpb.State_STATE_CURRENT, Finding: &outdatedpb.Finding{Caveat: "It is in a volume."}},
 		},
 	}}})
 	w.Prints(`
@@ -25,6 +26,8 @@ shop, checked 1h ago:
 NAME  IMAGE    STATUS         NEWER VERSIONS
 db    pg:16    newer version  18
 web   web:1.0  newer build    1.2, 2.0
+wp    wp:6     check by hand  -
+    It is in a volume.
 `, "outdated", "-cached")
 	w.Prints("\nThe daily check is off for shop.\n", "outdated", "-daily=off")
 	if got := w.Cluster.Request(service + "Configure").(*outdatedpb.ConfigureRequest); !got.GetDailyOff() || got.GetWindow() != nil {

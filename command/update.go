@@ -42,6 +42,8 @@ It needs no project file, and edits none. The update is atomic: visitors wait me
 and data are as before. If no tag has moved, nothing stops. An update also fails if an image's HEALTHCHECK no longer
 passes, if recently visited paths get a worse status, or if a VOLUME has moved away from the data.
 
+An app whose registry does not answer stays as it is. The others are updated, and the exit code is 1.
+
 Afterward the members of database blocks whose tags have moved restart one at a time. That is not reverted.
 
 A weekly update skips those blocks, and builds that have failed or were rolled back. Its result is notified.`,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
@@ -32,10 +33,12 @@ func updateImages(ctx context.Context, o *operation) error {
 	if err := u.run(ctx); err != nil {
 		return err
 	}
-	if err := u.choose(ctx); err != nil {
-		return err
-	}
+	u.choose(ctx)
+	defer u.printCaveats()
 	if len(u.moves)+len(u.databases) == 0 {
+		if len(u.unknown) > 0 {
+			return errs.New(errs.Conflict, "nothing was changed, because %s", u.describeUnknown())
+		}
 		o.Printf("There is nothing to update.\n")
 		return nil
 	}
@@ -46,6 +49,9 @@ func updateImages(ctx context.Context, o *operation) error {
 	if err != nil && len(u.moves) > 0 {
 		return fmt.Errorf("the apps are updated, but not all databases: %w", err)
 	}
+	if err == nil && len(u.unknown) > 0 && !u.Spec.GetRehearsal() {
+		return errs.New(errs.Conflict, "the other images are updated, but %s", u.describeUnknown())
+	}
 	return err
 }
 
@@ -54,16 +60,18 @@ type imageUpdate struct {
 	*imageCheck
 	moves     []*outdatedpb.Finding // of the apps that get their newest builds
 	databases []*outdatedpb.Finding // of the databases that do
+	unknown   []*outdatedpb.Image   // of the apps whose newest builds are not known
 }
 
-// choose sets the moves. It fails if it cannot tell about an app, because apps may have to move together.
-func (u *imageUpdate) choose(ctx context.Context) error {
+// choose sorts the images into those that move and those that stay.
+func (u *imageUpdate) choose(ctx context.Context) {
 	for _, image := range u.workspace.GetImages() {
 		found := image.GetFinding()
+		if image.GetState() == outdatedpb.State_STATE_UNKNOWN && !image.GetDatabase() {
+			u.unknown = append(u.unknown, image)
+		}
 		switch why := u.whyStay(ctx, image); {
 		case image.GetState() == outdatedpb.State_STATE_CURRENT:
-		case image.GetState() == outdatedpb.State_STATE_UNKNOWN && !image.GetDatabase():
-			return errs.New(errs.Conflict, "nothing was changed, because the newest build of %s is unknown: %s", image.GetName(), why)
 		case why != "":
 			u.Printf("%s stays as it is. %s\n", image.GetName(), why)
 		case image.GetDatabase():
@@ -72,7 +80,25 @@ func (u *imageUpdate) choose(ctx context.Context) error {
 			u.moves = append(u.moves, found)
 		}
 	}
-	return nil
+}
+
+// describeUnknown says which apps have been left out, and why.
+func (u *imageUpdate) describeUnknown() string {
+	var reasons []string
+	for _, image := range u.unknown {
+		why := cmp.Or(image.GetFinding().GetError(), image.GetNote())
+		reasons = append(reasons, fmt.Sprintf("the newest build of %s is unknown: %s", image.GetName(), why))
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// printCaveats names the apps that an update cannot bring up to date.
+func (u *imageUpdate) printCaveats() {
+	for _, image := range u.workspace.GetImages() {
+		if caveat := u.caveat(image); caveat != "" && image.FollowsTag() {
+			u.Printf("Check %s by hand. %s\n", image.GetName(), caveat)
+		}
+	}
 }
 
 // whyStay says why an image that is not up to date stays as it is, or returns "".

@@ -155,6 +155,10 @@ func newChoice(
 		}
 		return tags.Choice{Origin: origin}, nil // The platform has more ways to get the image, and reports a failure.
 	}
+	if artifact.Image != nil {
+		tag := tags.Tag{Name: origin.GetName(), Login: artifact.Image.Login, Served: served.Served}
+		tag.Recognize(ctx, origin, artifact.Values)
+	}
 	if mayKeepData(s.appPipeline) && origin.GetDatabase() == "" {
 		origin.Database = tags.Database(record.GetDescription(), nil, nil)
 		found, err := e.Images.Provide(ctx, artifact, s.Output())

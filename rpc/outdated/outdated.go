@@ -51,8 +51,19 @@ func (s *Service) List(ctx context.Context, req *outdatedpb.ListRequest) (*outda
 
 // Report records the findings of the calling job.
 func (s *Service) Report(ctx context.Context, req *outdatedpb.ReportRequest) (*outdatedpb.ReportResponse, error) {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if tx.Meta().NodeVersion < 7 {
+		// The state machine of release 0.4 stores a finding whole, so these fields must not reach the log.
+		for _, found := range req.GetFindings() {
+			found.Caveat = ""
+			found.VersionsCheckedAt = nil
+		}
+	}
 	report := &commandpb.ImagesReport{Request: req}
-	_, err := s.cfg.State.Write(ctx, &commandpb.Command_ImagesReport{ImagesReport: report})
+	_, err = s.cfg.State.Write(ctx, &commandpb.Command_ImagesReport{ImagesReport: report})
 	return &outdatedpb.ReportResponse{}, err
 }
 

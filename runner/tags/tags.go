@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -17,7 +18,11 @@ import (
 	"waypoint/internal/clock"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
 )
+
+// recognizeTimeout is how long a registry may take to compare two builds. After that, they count as different.
+const recognizeTimeout = 20 * time.Second
 
 // Served is the image that an app serves.
 type Served struct {
@@ -110,7 +115,29 @@ func (t Tag) Choose(ctx context.Context, policy plugin.PullPolicy) (Choice, erro
 	if err != nil {
 		return Choice{}, err
 	}
-	return t.describe(found, pulled), nil
+	choice := t.describe(found, pulled)
+	t.Recognize(ctx, choice.Origin, nil)
+	return choice, nil
+}
+
+// Recognize gives an origin the ID of the served build, if the tag has moved only for other platforms. Containerd's
+// image store and the builder "docker-pull" identify a build by the digest of its index, which changes with any
+// platform. The values are those of the artifact, and may be nil.
+func (t Tag) Recognize(ctx context.Context, origin *deploymentpb.Origin, values map[string]string) {
+	served := t.Served.Origin
+	if !t.Served.has(origin.GetName()) || served.GetId() == "" || served.GetDigest() == "" {
+		return
+	}
+	if origin.GetId() != origin.GetDigest() {
+		return // The ID is that of this platform's image, or already that of the served build.
+	}
+	ctx, cancel := context.WithTimeout(ctx, recognizeTimeout)
+	defer cancel()
+	lookup := &registry.Lookup{Engine: engine.Images{}}
+	query := registry.Query{Image: t.Name, Login: t.Login, Values: values}
+	if isSame(origin, served) || lookup.SameBuild(ctx, query, served.GetDigest(), origin.GetDigest()) {
+		origin.Id = served.GetId()
+	}
 }
 
 // Pull returns the build with a digest, together with the project's files that the served image has.

@@ -53,3 +53,18 @@ func TestOnlyAnotherBuildOfTheSameTagIsAMove(t *testing.T) {
 		}
 	}
 }
+
+func TestProgramsInVolumesAreRecognized(t *testing.T) {
+	for app, want := range map[string]string{
+		"wordpress site:/var/www/html":                                 "WordPress",
+		"mirror.test:5000/library/matomo:5-fpm ./web:/var/www/html/:z": "Matomo",
+		"wordpress:6 content:/var/www/html/wp-content":                 "",
+		"wordpress:cli-2 site:/var/www/html":                           "",
+		"nextcloud:31 site:/var/www/html":                              "",
+	} {
+		words := strings.Fields(app)
+		if got, _, _ := strings.Cut(ProgramInVolume(words[0], words[1:]), " "); got != want {
+			t.Errorf("%s has %q in a volume, want %q", app, got, want)
+		}
+	}
+}

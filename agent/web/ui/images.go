@@ -31,7 +31,7 @@ func (*imageList) StateOf(image *outdatedpb.Image) state {
 	switch {
 	case image.GetState() == outdatedpb.State_STATE_OUTDATED || image.Failure() != "":
 		return warning(word)
-	case image.GetState() == outdatedpb.State_STATE_CURRENT:
+	case image.GetState() == outdatedpb.State_STATE_CURRENT && image.GetFinding().GetCaveat() == "":
 		return usual(word)
 	}
 	return inactive(word)
