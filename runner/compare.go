@@ -28,12 +28,14 @@ type baseline map[string]*appCheck
 // appCheck has what one app must do as before.
 type appCheck struct {
 	paths     []probe.Path // those that have not answered as before yet
+	count     int          // how many paths are compared
 	hasPassed bool         // the HEALTHCHECK of the old image has passed
 
 	// The other fields are about the version after the update.
 	deployment deployment
 	image      *deploymentpb.HealthCheck // nil once it has passed
 	clock      *slowStart
+	namedHost  string         // a public host of another app that this one may call, which waits during the hold
 	crashes    map[string]int // as in vitals
 	fault      string         // what the last look has found; empty if all is as before
 	isStarting bool           // the fault is one that apps have while they start
@@ -90,6 +92,7 @@ func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path
 		own[i].Before = status
 		if !probe.HasFailed(status) {
 			c.paths = append(c.paths, own[i])
+			c.count++
 		}
 	}
 }
@@ -98,7 +101,7 @@ func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path
 func (b baseline) count() string {
 	paths, checks := 0, 0
 	for _, c := range b {
-		paths += len(c.paths)
+		paths += c.count
 		if c.hasPassed {
 			checks++
 		}
@@ -129,7 +132,8 @@ func (b baseline) compare(ctx context.Context, o *operation) error {
 				checks = append(checks, c)
 			}
 		}
-		return "as before: " + compared.count(), awaitAsBefore(ctx, checks)
+		err = awaitAsBefore(ctx, checks)
+		return "as before: " + compared.count(), err
 	})
 }
 
@@ -139,12 +143,16 @@ func (c *appCheck) turnTo(ctx context.Context, d deployment) {
 	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool {
 		return service.GetWorker() || (p.Port != 0 && !slices.Contains(service.GetExtraPorts(), p.Port))
 	})
+	c.count = len(c.paths)
 	c.deployment = d
 	c.crashes = map[string]int{}
 	c.clock = newSlowStart(d)
 	c.clock.allowed = settleTime
 	if d.row.GetFence().GetJobId() == d.Fence.GetJobId() {
 		c.clock.earlier = time.Since(d.row.GetCreatedAt().AsTime())
+	}
+	if d.attempt.update != nil && len(c.paths) > 0 {
+		c.namedHost = (&urlWaiter{deployment: d}).findAwaited(ctx, vitals{})
 	}
 	if c.hasPassed {
 		c.image, _ = imageCheckOf(ctx, d)
@@ -204,8 +212,7 @@ func (c *appCheck) look(ctx context.Context) {
 			c.image = nil
 		}
 	}
-	statuses, _ := probe.Request(ctx, execpb.NewExecClient(d.Conn), d.AppRef(""), c.paths) // It fails only when ctx ends.
-	for i, status := range statuses {
+	for i, status := range c.request(ctx) {
 		c.paths[i].After = status
 		if probe.IsUnavailable(status) {
 			c.isStarting = true
@@ -221,6 +228,26 @@ func (c *appCheck) look(ctx context.Context) {
 		d.Printf("waiting, because %s %s\n", d.row.GetApp().GetApp(), fault)
 	}
 	c.fault = fault
+}
+
+// request returns the statuses of the paths. It gives up the paths of an app whose pages seem to wait for the hold, as
+// those of a frontend do that calls its API at the public URL.
+func (c *appCheck) request(ctx context.Context) []int {
+	d := c.deployment
+	limited := ctx
+	if c.namedHost != "" {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, urlGrace)
+		defer cancel()
+	}
+	statuses, err := probe.Request(limited, execpb.NewExecClient(d.Conn), d.AppRef(""), c.paths)
+	if err != nil && ctx.Err() == nil {
+		d.Printf("Warning: the paths of %s are not compared, because it seems to wait for %s, which answers only after the hold.\n",
+			d.row.GetApp().GetApp(), c.namedHost)
+		c.paths = nil
+		c.count = 0
+	}
+	return statuses
 }
 
 func describeWorse(paths []probe.Path) string {

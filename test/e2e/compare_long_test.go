@@ -108,10 +108,40 @@ func TestAMigrationIsWaitedForWhileItLogsAndWrites(t *testing.T) {
 	u := newShelf(t, "migrates")
 	mountInShelf(u, `"rows:/data"`)
 	publishShelf(u, "1", "", migration("echo row $i | tee /data/rows"))
-	u.sees(false, "the limit of 20s is reached", "up", "-max-start=20s")
+	u.sees(false, "the limit of 30s is reached", "up", "-max-start=30s")
 	u.sees(true, "it logs and writes, so it gets up to 6h", "up")
 	publishShelf(u, "2", "", migration("echo attempt $i | tee /data/errors.log"))
 	if out := u.sees(false, "opened no port within 8s", "up"); strings.Contains(out, "still starting") {
 		t.Error("logs alone have counted as progress")
+	}
+}
+
+// frontProject has an app whose start page asks the app "store" at its public URL.
+const frontProject = `
+app "front" {
+  build {
+    use "docker-ref" { image = %q }
+  }
+  deploy {
+    use "docker" {
+      static_environment = { PAGE = "#!/bin/sh\ngot=$(wget -qO- --header 'Host: store.localhost' http://%s/); echo Status: 200; echo; echo $got" }
+      command = ["sh", "-c", "mkdir -p /w/cgi-bin; echo \"$PAGE\" >/w/cgi-bin/index.cgi; chmod +x /w/cgi-bin/*; exec httpd -f -p $PORT -h /w"]
+    }
+  }
+}`
+
+func TestPagesThatWaitForTheHoldDoNotFailAnUpdate(t *testing.T) {
+	u := newShelf(t, "fronted")
+	text := fmt.Sprintf(shelfProject, u.project, u.image, "") + fmt.Sprintf(frontProject, u.box, u.cluster.Nodes[0].URL)
+	must.NoError(t, os.WriteFile(filepath.Join(u.cluster.WorkDir, "waypoint.hcl"), []byte(text), 0o644))
+	publishShelf(u, "1", "", serveShelf)
+	u.sees(true, "", "up")
+	if page, err := u.cluster.Nodes[0].Get(t.Context(), "front.localhost"); !strings.Contains(page, "page") {
+		t.Fatalf("the frontend answers %q, %v", page, err)
+	}
+	publishShelf(u, "2", "", serveShelf)
+	out := u.sees(true, "the paths of front are not compared, because it seems to wait for store.localhost", "up", "-atomic")
+	if !strings.Contains(out, "working now: 2 paths") || !strings.Contains(out, "as before: 1 path ") {
+		t.Error("want two paths before the hold, and only that of store afterward")
 	}
 }
