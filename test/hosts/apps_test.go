@@ -28,6 +28,19 @@ func (n notes) Missing(ctx context.Context, client *http.Client, names []string)
 	return without(names, strings.Fields(list)), err
 }
 
+// guestbook is the example of that name, at a URL.
+type guestbook string
+
+func (g guestbook) Write(ctx context.Context, client *http.Client, name string) error {
+	_, err := request(ctx, client, http.MethodPost, string(g), "name="+name, http.StatusSeeOther)
+	return err
+}
+
+func (g guestbook) Missing(ctx context.Context, client *http.Client, names []string) ([]string, error) {
+	list, err := get(ctx, client, string(g)+"entries")
+	return without(names, strings.Fields(list)), err
+}
+
 // without returns those of the names that a list lacks.
 func without(names, list []string) []string {
 	slices.Sort(list)

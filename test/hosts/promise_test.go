@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,18 +98,21 @@ func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
 	sites := append(deployOrders(l), deployWordPress(l), deployShop(l))
 	l.Waypoint("machine", "add", "root@b", "ubuntu@c")
 	l.Deploy()
+	hasNoFiles := func(*Lab) error { return nil }
+	book := &site{Ledger: NewLedger(guestbook(l.URL), l.Dial), project: "guestbook", pause: 2 * pace, check: hasNoFiles}
 
 	var hasLostSwarmLeader bool
 	for _, name := range []string{"a", "b", "c"} {
 		subtest(l, name+" loses power", func(l *Lab) {
 			l.awaitCluster("a", "b", "c")
 			l.awaitMembers("db", "3 of 3 members")
+			awaitShares(l)
 			hasLostSwarmLeader = hasLostSwarmLeader || swarmLeader(l) == name
 			for _, s := range sites {
 				moveTo(l, s.project, name)
 			}
 			moveStatelessApp(l, "shop", "shop", name)
-			wantPromisedPauses(l, name, sites)
+			wantPromisedPauses(l, name, append(sites, book))
 		})
 	}
 	if !hasLostSwarmLeader {
@@ -116,38 +120,46 @@ func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
 	}
 }
 
-// wantPromisedPauses cuts the power of a machine, and compares the pauses of the sites and the guestbook with the check.
+// wantPromisedPauses cuts the power of a machine, and compares the pauses of the sites with the check.
 func wantPromisedPauses(l *Lab, name string, sites []*site) {
 	promised := promisedPauses(l, name)
 	if promised["shop/shop"] == 0 {
 		l.t.Errorf("the check names no pause of the app without volumes: %v", promised)
 	}
 	verify := visitAll(l, sites...)
-	stop := l.Visit()
 
 	cut := time.Now()
 	l.PowerOff(name)
 	defer l.PowerOn(name)
 	off := time.Now()
-	wantAtMost := func(project string, pause time.Duration) {
-		l.t.Logf("%s has paused for %s, and the check has said %s", project, pause.Round(time.Second/10), promised[project])
-		if pause > max(promised[project], unnoticedLoss) {
-			l.t.Errorf("%s has paused for longer than the check has said", project)
-		}
-	}
 	for _, s := range sites {
 		first, err := s.Await(l.t.Context(), 4, off, recovery)
 		must.NoError(l.t, err)
-		wantAtMost(s.project, first.Sub(cut))
+		pause := first.Sub(cut).Round(time.Second / 10)
+		l.t.Logf("%s has paused for %s, and the check has said %s", s.project, pause, promised[s.project])
+		if pause > cmp.Or(promised[s.project], unnoticedLoss) {
+			l.t.Errorf("%s has paused for longer than the check has said", s.project)
+		}
 	}
 	verify()
-	visits := stop()
-	visits.WantNoLoss(l.t)
-	wantAtMost("guestbook", visits.Pause)
 }
 
-// unnoticedLoss is how long a site without a pause in the check may keep a visitor waiting who was using the lost machine.
-const unnoticedLoss = 15 * time.Second
+// awaitShares waits until the cluster moves no more instances to the machines that have booted.
+func awaitShares(l *Lab) {
+	l.Until(recovery, func() error {
+		machines, err := machinesNow(l)
+		for _, status := range machines {
+			if m := status.GetMachine(); m.GetSpreadBootId() != m.GetFacts().GetBootId() {
+				return fmt.Errorf("machine %s lacks its share", m.GetName())
+			}
+		}
+		return err
+	})
+}
+
+// unnoticedLoss is the limit for a site of which the check names no pause. Its visitors may all have a request at the
+// lost machine, and each sends the next one only when that has failed.
+const unnoticedLoss = 10 * time.Second
 
 // promisedPauses waits until the check passes. It returns the longest pause that the check names for the loss of a
 // machine, by project, and also by "project/app".
