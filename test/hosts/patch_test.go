@@ -125,10 +125,11 @@ func openPatchWindow(l *Lab) {
 	})
 }
 
-func awaitInStatus(l *Lab, text string) {
+func awaitInStatus(l *Lab, text string, flags ...string) {
 	l.t.Helper()
 	l.Until(2*time.Minute, func() error {
-		printed, _ := l.Laptop("waypoint", "status").CombinedOutput() // A problem can change the exit code.
+		status := l.Laptop(append([]string{"waypoint", "status"}, flags...)...)
+		printed, _ := status.CombinedOutput() // A problem can change the exit code.
 		if !strings.Contains(string(printed), text) {
 			return fmt.Errorf("the status lacks %q:\n%s", text, printed)
 		}
@@ -163,5 +164,5 @@ func TestARoundMovesBackAnAppThatDoesNotStartElsewhere(t *testing.T) {
 	if home.BootID() != boot {
 		t.Error("the app's machine has rebooted")
 	}
-	awaitInStatus(l, "The reboots of the machines have stopped")
+	awaitInStatus(l, "The reboots of the machines have stopped", "-project=choosy")
 }
