@@ -81,13 +81,18 @@ func noteAudit(o *op, row *bucketpb.Settings, audit *bucketpb.Audit) {
 	row.Audit.Failure = &backuppb.Failure{At: o.now, Error: shorten.Bytes(audit.GetFailure().GetError(), maxFailure)}
 }
 
-func aboutAudit(o *op, c *commandpb.CheckpointsAudit) (list []subject, _ error) {
+// aboutAudit is for the leader, and for a job with the checkpoints of its own workspace.
+func aboutAudit(o *op, c *commandpb.CheckpointsAudit) ([]subject, error) {
+	if o.caller.job == nil {
+		return aboutCluster(o, c)
+	}
+	list, err := aboutCallingJob(o, c)
 	for _, finding := range c.GetFindings() {
 		if row := o.Checkpoint(finding.GetCheckpointId()); row != nil {
 			list = append(list, changes(state.ObjectOf(row))...)
 		}
 	}
-	return list, nil
+	return list, err
 }
 
 // checkpointsAudit records which objects of checkpoints the bucket lacks.

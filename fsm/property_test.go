@@ -268,7 +268,8 @@ func (d drawer) administration() proto.Message {
 			Apps: []*apppb.Ref{shopRef(), d.ref()}, OperationsKeep: 1}
 	case 9:
 		report := &commandpb.ManifestReport{Folder: d.id("f"), CheckpointIds: []string{d.id("c")}, Error: d.failure()}
-		return pick[proto.Message](d, "of the cluster", bootstrapCommand(), bucketWithFolder(d.id("f")), report, &commandpb.RestoreEnd{})
+		return pick[proto.Message](d, "of the cluster", bootstrapCommand(), bucketWithFolder(d.id("f")), report, &commandpb.RestoreEnd{},
+			&commandpb.BucketReport{Folder: d.id("f"), DownloadedBytes: 1}, audited(d.id("c"), ""))
 	case 10:
 		if rapid.Bool().Draw(d.T, "report") {
 			return &commandpb.NodeURLReport{Id: pick(d, "node", "n1", "n0"), BootId: pick(d, "boot", "", "b1"), Down: rapid.Bool().Draw(d.T, "down")}

@@ -10,8 +10,6 @@ import (
 	"net/url"
 	"path"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"filippo.io/age"
 
@@ -74,13 +72,6 @@ func New(store *backuppb.Store, secrets *bucketpb.Secrets, writeFolder string) (
 	}
 	return c, nil
 }
-
-// ReadAsOf makes a new client see folders as they were at earlier times, which needs a bucket that keeps versions. The
-// time of the name "" holds for the list of folders, and for each folder without a time of its own.
-func (c *Client) ReadAsOf(times map[string]time.Time) { c.remote.readAt = times }
-
-// CountDownloads makes a new client and its Remote add the bytes that they receive to a counter.
-func (c *Client) CountDownloads(bytes *atomic.Uint64) { c.remote.received = bytes }
 
 // Secrets returns what the client was made with.
 func (c *Client) Secrets() *bucketpb.Secrets { return c.secrets }

@@ -43,11 +43,11 @@ func Derive(identity, purpose string) string {
 }
 
 // Signature returns the signature of a text, in hex. Only the holders of the present identity can make and check it.
-func (c *Client) Signature(parts ...string) string {
-	return Derive(c.secrets.GetIdentity(), fmt.Sprintf("signature %q", parts))
+func Signature(secrets *bucketpb.Secrets, parts []string) string {
+	return Derive(secrets.GetIdentity(), fmt.Sprintf("signature %q", parts))
 }
 
-// HasSigned reports whether a signature is that of the present identity for a text.
-func (c *Client) HasSigned(signature string, parts ...string) bool {
-	return hmac.Equal([]byte(signature), []byte(c.Signature(parts...)))
+// IsSignature reports whether a signature is that of the present identity for a text.
+func IsSignature(signature string, secrets *bucketpb.Secrets, parts []string) bool {
+	return hmac.Equal([]byte(signature), []byte(Signature(secrets, parts)))
 }

@@ -47,7 +47,7 @@ type Remote struct {
 	store     *backuppb.Store
 	transport *http.Transport
 	isOfBlock bool                 // the store is that of a backup block, not the cluster's
-	readAt    map[string]time.Time // see Client.ReadAsOf
+	readAt    map[string]time.Time // see ReadAsOf
 	received  *atomic.Uint64       // counts the bytes of all answers
 }
 
@@ -143,6 +143,9 @@ func (r *Remote) sendOnce(ctx context.Context, request Request) (*http.Response,
 	defer resp.Body.Close()
 	return nil, r.refused(request, resp)
 }
+
+// CountDownloads makes an unused Remote add the bytes that it receives to a counter.
+func (r *Remote) CountDownloads(bytes *atomic.Uint64) { r.received = bytes }
 
 // countedBody adds the bytes that are read to a counter.
 type countedBody struct {

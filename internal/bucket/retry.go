@@ -55,6 +55,8 @@ func (r *Remote) repeat(ctx context.Context, request Request) (*http.Response, e
 func attemptsFor(err error) int {
 	refused, isRefusal := errors.AsType[*refusal](err)
 	switch {
+	case isRefusal && refused.store.GetGateway(): // The gateway has repeated it.
+		return 1
 	case isRefusal && refused.isTemporary():
 		return maxRefusals
 	case errs.Is(err, errs.Unavailable):

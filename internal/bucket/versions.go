@@ -20,7 +20,11 @@ import (
 // This file answers reads as the bucket would have answered them at an earlier time. Callers, restic and pgBackRest
 // among them, see ordinary answers of S3.
 
-// Times converts the times of folders for Client.ReadAsOf.
+// ReadAsOf makes an unused Remote see folders as they were at earlier times, which needs a bucket that keeps versions. The
+// time of the name "" holds for the list of folders, and for each folder without a time of its own.
+func (r *Remote) ReadAsOf(times map[string]time.Time) { r.readAt = times }
+
+// Times converts the times of folders for ReadAsOf.
 func Times(byFolder map[string]*timestamppb.Timestamp) map[string]time.Time {
 	times := map[string]time.Time{}
 	for folder, at := range byFolder {
@@ -102,7 +106,7 @@ type pastPage struct {
 
 // versionPage is an answer to ListObjectVersions.
 type versionPage struct {
-	XMLName             xml.Name `xml:"ListVersionsResult"`
+	XMLName             xml.Name // ListVersionsResult, or with some stores ListBucketVersionsResult
 	IsTruncated         bool
 	NextKeyMarker       string
 	NextVersionIDMarker string    `xml:"NextVersionIdMarker"`
@@ -127,6 +131,10 @@ func (r *Remote) pageAsOf(ctx context.Context, asked url.Values, at time.Time) (
 		}
 		if err != nil {
 			return nil, err
+		}
+		if !strings.HasSuffix(p.XMLName.Local, "VersionsResult") { // The store has taken it for an ordinary listing.
+			unknown := &refusal{Code: "NotImplemented", store: r.store, method: http.MethodGet, status: http.StatusNotImplemented}
+			return nil, errs.New(errs.Invalid, "%w", unknown)
 		}
 		h.add(&p)
 		names := slices.Sorted(maps.Keys(h.current))

@@ -47,8 +47,8 @@ func (a *Access) Open(tx *state.Tx) (*gateway.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	client.ReadAsOf(bucket.Times(settings.GetReadAt()))
-	client.CountDownloads(&a.Downloaded)
+	client.Remote().ReadAsOf(bucket.Times(settings.GetReadAt()))
+	client.Remote().CountDownloads(&a.Downloaded)
 	opened := &gateway.Bucket{Settings: settings, Secrets: secrets, Client: client}
 	a.last.Store(opened)
 	return opened, nil

@@ -99,6 +99,7 @@ var admitted = map[string]string{
 	"waypoint.bucket.BucketService/Get":         "user job",
 	"waypoint.bucket.BucketService/GetRecovery": "user",
 	"waypoint.bucket.BucketService/SetSchedule": "user",
+	"waypoint.bucket.BucketService/ClearMark":   "user",
 
 	"waypoint.history.HistoryService/List":        "user",
 	"waypoint.history.HistoryService/PlanRestore": "user",
@@ -120,6 +121,7 @@ var admitted = map[string]string{
 	"waypoint.schedule.ScheduleService/Stop":     "user",
 
 	"waypoint.checkpoint.BackupService/Status":   "user",
+	"waypoint.checkpoint.BackupService/Verify":   "job",
 	"waypoint.checkpoint.BackupService/Finish":   "job",
 	"waypoint.checkpoint.BackupService/LeaveOut": "job",
 	"waypoint.checkpoint.BackupService/Forget":   "user",

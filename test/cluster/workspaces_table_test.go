@@ -43,6 +43,7 @@ var confinements = []struct {
 	{"CheckpointService/ListRollbacks", exempt, byView},
 
 	{"BackupService/Status", hides, `project:"shop"`},
+	{"BackupService/Verify", exempt, ofJob},
 	{"BackupService/Finish", exempt, ofJob},
 	{"BackupService/LeaveOut", exempt, ofJob},
 	{"BackupService/SetTest", refuses, `project:"shop" off:true`},

@@ -79,6 +79,13 @@ func TestBackupSetupCanBeRepeatedAndLosesNoFile(t *testing.T) {
 	repository := bucketpb.Place{Folder: "f", Kind: bucketpb.Volumes, Project: "shop", Workspace: "default", Name: "data"}
 	a.sees(0, bucket.Password(first.Secrets, repository), "password", "s3://backups/two/"+repository.Path())
 
+	a.sees(0, "It has a new key", "setup", "-new-key")
+	if replaced := a.file("waypoint.recovery"); !replaced.Signed || replaced.Secrets.GetIdentity() == first.Secrets.GetIdentity() {
+		t.Error("the file has the earlier key, or takes unsigned states")
+	}
+	a.sees(0, "A restore is tested every 30d", "setup", "-test-every=30d")
+	a.sees(1, "neither left a mark", "setup", "-clear-mark")
+
 	a.cluster = startCluster(t, 1)
 	a.setsUp(1, "is not the recovery file of this cluster", place)
 }

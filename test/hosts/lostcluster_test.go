@@ -45,6 +45,7 @@ type lostCluster struct {
 	sites        []*site
 	signingKey   string
 	commit       string // that was pushed to Gitea
+	emptiedAt    time.Time
 }
 
 func TestOneCommandBringsALostClusterBack(t *testing.T) {
@@ -63,6 +64,7 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 		{"a bucket that is away stops no site", c.loseBucket},
 		{"backups fail no request", c.backUpUnderWrites},
 		{"everything is lost", loseEverything},
+		{"the bucket is emptied", c.emptyBucket},
 		{"one command restores", c.restore},
 		{"the sites are whole", c.checkSites},
 		{"the new cluster makes and tests backups", checkNewBackups},
@@ -77,6 +79,8 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 const bucketLocation = "s3://" + s3.Bucket + "/waypoint"
 
 func (c *lostCluster) setUp(l *Lab) {
+	c.store.KeepVersions(l.t)
+	c.store.FailSome(10, 1)
 	runWithStoreKey(l, "machine", "init", "root@a", "root@b", "ubuntu@c", "-domain="+Domain, "-backup="+bucketLocation,
 		"-backup-endpoint="+c.store.Endpoint, "-backup-store-ca="+saveAuthority(l, c.store), "-recovery-file="+c.recoveryFile)
 }
@@ -190,9 +194,16 @@ func addWithoutImages(l *Lab, names ...string) {
 	}
 }
 
+func (c *lostCluster) emptyBucket(l *Lab) {
+	c.emptiedAt = time.Now() // Booting the new machines has taken longer than the store's clock resolves.
+	l.t.Logf("deleted %d objects", c.store.DeleteAll(l.t, nil))
+	refused(l.t, l, "machine", "init", "root@d", "-restore="+c.recoveryFile)
+}
+
 func (c *lostCluster) restore(l *Lab) {
+	at := "-at=" + c.emptiedAt.Add(-2*time.Second).Format(time.RFC3339)
 	began := time.Now()
-	printed := l.Waypoint("machine", "init", "root@d", "root@e", "root@f", "-restore="+c.recoveryFile)
+	printed := l.Waypoint("machine", "init", "root@d", "root@e", "root@f", "-restore="+c.recoveryFile, at)
 	l.t.Logf("the restore has taken %s, with setting up machines and moving bytes", time.Since(began).Round(time.Second))
 	wantAll(l.t, printed, "guestbook", "gitea", "wordpress", "www.example.org", Addr("d"))
 	for _, machine := range []string{"d", "e", "f"} {

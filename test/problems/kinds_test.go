@@ -204,6 +204,13 @@ func bucketExamples() map[problems.Kind]example {
 		problems.ManifestFailing: {"backup/manifest/", "the quota is used up", func(w *world) {
 			setUp(w, &backuppb.Status{BackupFailure: &backuppb.Failure{At: in(0), Error: "the quota is used up"}})
 		}},
+		problems.SecondCluster: {"backup/second-cluster/", "switch these machines off", func(w *world) {
+			put(w, &bucketpb.Settings{Folder: "f", CreatedAt: in(0), Successor: &bucketpb.Successor{Folder: "g", RestoredAt: in(0)}})
+		}},
+		problems.BackupsInDoubt: {"backup/audit/", "may not do that", func(w *world) {
+			audit := &bucketpb.Audit{CheckedAt: in(-3 * day), Failure: &backuppb.Failure{At: in(0), Error: "the key may not do that"}}
+			put(w, &bucketpb.Settings{Folder: "f", CreatedAt: in(0), Audit: audit})
+		}},
 		problems.SiteBackupFailing: {"backup/workspace/shop/default/", "(due every 1h)", func(w *world) {
 			setUp(w, &backuppb.Status{BackedUpAt: in(0)})
 		}},

@@ -3,13 +3,10 @@
 package restore
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"io/fs"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,21 +55,30 @@ func TestBucketsOfReleasesAreRestored(t *testing.T) {
 	}
 }
 
-// restoreBucket takes the steps of "waypoint machine init -restore", except that it sets up no machine with ssh.
-func restoreBucket(t *testing.T, archive string) {
-	dir := t.TempDir()
-	harness.Prints(t, exec.Command("tar", "-xzf", archive, "-C", dir), 0, "")
-	s := newShop(t, binDir)
-	store := s.startStore()
-	fill(t, store, os.DirFS(filepath.Join(dir, objectsDir)))
-	pointTo(t, store, filepath.Join(dir, recoveryFile))
+// unpack fills a store with the bucket of a release. It returns the directory with the other files of the archive.
+func (s shop) unpack(archive string, store *s3.Store) string {
+	dir := s.TempDir()
+	harness.Prints(s, exec.Command("tar", "-xzf", archive, "-C", dir), 0, "")
+	store.Fill(s, os.DirFS(filepath.Join(dir, objectsDir)))
+	pointTo(s.T, store, filepath.Join(dir, recoveryFile))
+	return dir
+}
 
-	s.startRestoredServer(dir)
-	t.Cleanup(func() { emptyEngine(t) })
+// restoreCluster takes the steps of "waypoint machine init -restore", except that it sets up no machine with ssh. The time
+// may be zero.
+func (s shop) restoreCluster(dir string, at time.Time) {
+	s.startRestoredServer(dir, at)
+	s.Cleanup(func() { emptyEngine(s.T) })
 	s.provideDatabaseImage()
-	providePrograms(t)
+	providePrograms(s.T)
 	s.startDaemon("runner", "agent")
 	s.restoreSite()
+}
+
+func restoreBucket(t *testing.T, archive string) {
+	s := newShop(t, binDir)
+	dir := s.unpack(archive, s.startStore())
+	s.restoreCluster(dir, time.Time{})
 
 	s.wantData("released", "amber", "blue")
 	if got, want := s.shell(showSettings), read(t, dir, settingsFile); got != want {
@@ -89,22 +95,6 @@ func read(t *testing.T, dir, name string) string {
 	return string(text)
 }
 
-// fill puts each file into the store's bucket.
-func fill(t *testing.T, store *s3.Store, objects fs.FS) {
-	must.NoError(t, fs.WalkDir(objects, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := fs.ReadFile(objects, name)
-		if err != nil {
-			return err
-		}
-		header := map[string]string{"Last-Modified": time.Now().UTC().Format(http.TimeFormat)}
-		_, err = store.Backend.PutObject(s3.Bucket, name, header, bytes.NewReader(data), int64(len(data)), nil)
-		return err
-	}))
-}
-
 // pointTo edits a recovery file as a user does who has only a copy of the bucket.
 func pointTo(t *testing.T, store *s3.Store, path string) {
 	text, err := os.ReadFile(path)
@@ -118,10 +108,10 @@ func pointTo(t *testing.T, store *s3.Store, path string) {
 }
 
 // startRestoredServer starts a server with the state that the recovery file in a directory leads to.
-func (s shop) startRestoredServer(dir string) {
+func (s shop) startRestoredServer(dir string, at time.Time) {
 	file, err := recovery.Read(filepath.Join(dir, recoveryFile))
 	must.NoError(s, err)
-	bucket, err := restore.Open(s.Context(), file, time.Time{})
+	bucket, err := restore.Open(s.Context(), file, at)
 	must.NoError(s, err)
 	backup, err := bucket.Load(s.Context(), restore.Options{})
 	must.NoError(s, err)

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -39,6 +40,9 @@ func takeCheckpointOnce(a *attempt, skipsBroken bool) *checkpointpb.Checkpoint {
 	a.failIfCanceled()
 	source := a.world.site(state.CheckpointSource(a.spec))
 	c := a.tx.DraftCheckpoint(project, source.workspace)
+	if slices.ContainsFunc(c.GetDatabases(), func(db *checkpointpb.Database) bool { return awaitsBaseBackup(db.GetRecord()) }) {
+		check(errs.New(errs.Conflict, "a database has no backup in its new repository yet"))
+	}
 	c.Id = ids.New()
 	c.TakenAt = timestamppb.Now()
 	if a.spec.KeepsCheckpoint() {
@@ -76,6 +80,11 @@ func takeCheckpointOnce(a *attempt, skipsBroken bool) *checkpointpb.Checkpoint {
 		source.restores++
 	}
 	return c
+}
+
+// awaitsBaseBackup reports whether a database has got another repository, and no backup in that.
+func awaitsBaseBackup(db *databasepb.Database) bool {
+	return db.GetBackups().GetFullAt() == nil && len(db.GetBackups().GetEarlier()) > 0
 }
 
 func backUpOnMachines(a *attempt) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/bucketpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -47,10 +48,35 @@ func runBackupNow(p *process, s *site) {
 	runJob(p, spec)
 }
 
+func runNewKey(p *process, _ *site) {
+	old := p.tx.Bucket()
+	next := &bucketpb.Settings{Folder: ids.New(), Store: old.GetStore(), SealedSecrets: sealed(), Recipient: ids.New()}
+	ask(p, &commandpb.BucketSet{Settings: next, ReplacedRecipient: old.GetRecipient()})
+	for _, db := range p.tx.Databases(nil) { // The server of each primary makes a backup in the new folder at once.
+		if awaitsBaseBackup(db) {
+			report := &commandpb.DatabaseReport{Id: db.GetId(), Full: true, Location: db.GetSpec().Location()}
+			_ = p.send(p.name, commandpb.NodeTokenID(p.machines[0].name), report) // The database may be gone by now.
+		}
+	}
+}
+
+// runBackupAfterLoss records what an audit finds if the newest backup has lost the files of a volume.
+func runBackupAfterLoss(p *process, s *site) {
+	c := newestBackup(s)
+	if len(c.GetVolumes()) == 0 {
+		fail("there is no backup of a volume")
+	}
+	v := pick(p.world, c.GetVolumes()...)
+	missing := &checkpointpb.Missing{Volume: v.GetName(), Path: v.GetRepository().GetStore().GetPath(), Objects: "all objects"}
+	finding := &commandpb.CheckpointsAudit_Finding{CheckpointId: c.GetId(), Missing: []*checkpointpb.Missing{missing}}
+	ask(p, &commandpb.CheckpointsAudit{Findings: []*commandpb.CheckpointsAudit_Finding{finding}})
+	runBackupNow(p, s)
+}
+
 // wholeBackups lists those that a restore chooses from, oldest first.
 func wholeBackups(s *site) []*checkpointpb.Checkpoint {
 	return slices.DeleteFunc(s.w.tx.Checkpoints(project, s.workspace), func(c *checkpointpb.Checkpoint) bool {
-		return c.GetSavedAt() == nil || c.GetPartial()
+		return c.GetSavedAt() == nil || !c.IsWhole()
 	})
 }
 

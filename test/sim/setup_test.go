@@ -11,6 +11,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/ids"
 	"waypoint/protocol"
 )
 
@@ -32,7 +33,7 @@ func setUp(p *process) {
 	}
 	if p.shape.hasBucket {
 		check(p.send(p.name, userToken, &commandpb.BucketSet{Settings: &bucketpb.Settings{
-			Folder: "folder", Store: &backuppb.Store{Bucket: "bucket"}, SealedSecrets: sealed(),
+			Folder: ids.New(), Store: &backuppb.Store{Bucket: "bucket"}, SealedSecrets: sealed(), Recipient: "first",
 		}}))
 	}
 	check(p.send(p.name, userToken, &commandpb.ProjectApply{Name: project, Apps: []string{app}}))

@@ -34,6 +34,8 @@ func userCommands() []userCommand {
 		{"rollback -data", 3, runRollback},
 		{"destroy", 1, runDestroy},
 		{"backup now", 3, runBackupNow},
+		{"backup setup -new-key", 1, runNewKey},
+		{"backup now, after the bucket has lost objects", 1, runBackupAfterLoss},
 		{"restore", 5, func(p *process, s *site) { runRestore(p, s, "") }},
 		{"restore PART", 5, func(p *process, s *site) { runRestore(p, s, pick(p.world, s.parts()...)) }},
 		{"restore VOLUME:PATH", 2, func(p *process, s *site) { runRestore(p, s, pick(p.world, p.shape.volumes...)+":/file") }},

@@ -36,7 +36,7 @@ const (
 	minRetry = 2 * time.Second
 	maxRetry = time.Minute
 	// settingsDelay is the shortest time between a manifest and the next one that only has changed settings.
-	settingsDelay = 20 * time.Second
+	settingsDelay = 10 * time.Second
 	// debounce is the shortest time between two looks at the state.
 	debounce = time.Second
 	// attemptLimit ends an attempt at a store that has stopped answering.

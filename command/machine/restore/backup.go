@@ -79,7 +79,7 @@ func Open(ctx context.Context, file *recovery.File, at time.Time) (*Bucket, erro
 	}
 	location := file.Store.Location()
 	if !at.IsZero() {
-		client.ReadAsOf(map[string]time.Time{"": at})
+		client.Remote().ReadAsOf(map[string]time.Time{"": at})
 	}
 	found, err := manifest.List(ctx, client)
 	status, _ := bucket.Refusal(err)

@@ -62,7 +62,7 @@ func (b *Backup) checkObjects(ctx context.Context, c *checkpointpb.Checkpoint) e
 	if err != nil {
 		return err
 	}
-	client.ReadAsOf(bucket.Times(fsm.ReadTimes(settings, b.bucket.readAt())))
+	client.Remote().ReadAsOf(bucket.Times(fsm.ReadTimes(settings, b.bucket.readAt())))
 	found, err := new(audit.Checker).Check(ctx, client, settings, []*checkpointpb.Checkpoint{c})
 	if missing := found[c.GetId()]; len(missing) > 0 {
 		return fmt.Errorf("the bucket lacks %s. If it keeps versions, add -at with a time before that was deleted",

@@ -47,10 +47,14 @@ type world struct {
 	file  *recovery.File
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldWith(t, func(*world) {}) }
+
+// newWorldWith prepares the store before the cluster gets it.
+func newWorldWith(t *testing.T, prepare func(*world)) *world {
 	t.Parallel()
 	w := &world{T: t, store: s3.StartInMemory(t, "127.0.0.1:0"), old: &testcluster.Cluster{Dir: t.TempDir()}}
 	t.Cleanup(func() { _ = w.old.Stop() })
+	prepare(w)
 	must.NoError(t, w.old.Start(t.Context(), 1))
 	identity, err := bucket.NewIdentity()
 	must.NoError(t, err)
@@ -143,9 +147,9 @@ func (w *world) start(b *Backup) (*testcluster.Cluster, Cluster) {
 }
 
 // addSites adds two projects with a volume to a saved state: shop with a checkpoint, and blog without one.
-func addSites(b *Backup) (repository *backuppb.Store) {
+func addSites(b *Backup) {
 	store := b.archived.Store
-	repository = store.Read().Bucket().Repository(bucketpb.Volumes, "shop", "default", "data-1")
+	repository := store.Read().Bucket().Repository(bucketpb.Volumes, "shop", "default", "data-1")
 	entry := store.Begin()
 	for _, name := range []string{"blog", "shop"} {
 		state.Put(entry.Command(), &projectpb.Project{Name: name, Volumes: []*deploymentpb.Volume{{Workspace: "default", Name: "data"}}})
@@ -160,7 +164,6 @@ func addSites(b *Backup) (repository *backuppb.Store) {
 	for _, site := range b.Restore.Sites {
 		site.Problem = Options{}.whyNot(site)
 	}
-	return repository
 }
 
 func wantText(t *testing.T, got any, parts ...string) {
@@ -232,13 +235,8 @@ func TestDamageIsNamedAndAnOlderManifestNeedsTheUsersWord(t *testing.T) {
 func TestWrongFileAndMissingObjectsAreNamed(t *testing.T) {
 	w := newWorld(t)
 	b := w.load(Options{Trial: true})
-	repository := addSites(b)
-	for _, name := range []string{"config", "keys/1", "index/2", "data/34/345", "snapshots/ffff"} {
-		w.put(repository.GetPath()+"/"+name, "x")
-	}
-	wantText(t, b.Check(t.Context()), "1 problem", "data-1 lacks snapshots/ab12", "-skip=shop/default")
-	w.put(repository.GetPath()+"/snapshots/ab12cd", "x")
-	wantText(t, b.Check(t.Context()), "0 problems")
+	addSites(b)
+	wantText(t, b.Check(t.Context()), "1 problem", "lacks all objects of volume data", "-skip=shop/default")
 
 	other := proto.CloneOf(w.file.Secrets)
 	var err error

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/pem"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
 	"waypoint/api/backuppb"
@@ -121,6 +123,27 @@ func TestKeysDoOnlyWhatTheyWereGranted(t *testing.T) {
 	}
 }
 
+func TestReplacedKeysAndAbandonedRepositoriesAreRefused(t *testing.T) {
+	f := start(t)
+	second := func(n int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: n} }
+	setKeys := func(keys *bucketpb.GatewayKeys) { f.change(func(b *Bucket) { b.Settings.GatewayKeys = keys }) }
+	first := f.grant("new", false)
+	setKeys(&bucketpb.GatewayKeys{IssuedAt: second(1), RevokedAt: map[string]*timestamppb.Timestamp{"blog": second(2)}})
+	f.answers(http.StatusOK, f.request(first, "PUT", "text"))
+	seen := f.grant("new", false)
+	setKeys(&bucketpb.GatewayKeys{IssuedAt: second(3), ValidFrom: second(1)})
+	f.answers(http.StatusForbidden, f.request(first, "GET", ""))
+	f.answers(http.StatusOK, f.request(seen, "GET", ""))
+	setKeys(&bucketpb.GatewayKeys{IssuedAt: second(1), RevokedAt: map[string]*timestamppb.Timestamp{"shop": second(2)}})
+	f.answers(http.StatusForbidden, f.request(seen, "GET", ""))
+
+	present := f.grant("new", false)
+	f.answers(http.StatusOK, f.request(present, "PUT", "text"))
+	f.change(func(b *Bucket) { b.Settings.Abandoned = map[string]uint32{present.GetPath(): 1} })
+	f.answers(http.StatusForbidden, f.request(present, "PUT", "text"))
+	f.answers(http.StatusOK, f.request(present, "GET", ""))
+}
+
 func TestABodyThatDiffersFromItsHashIsNotStored(t *testing.T) {
 	f := start(t)
 	key := f.grant("new", false)
@@ -213,7 +236,7 @@ func TestNoRequestLeavesItsRepository(t *testing.T) {
 				continue
 			}
 			passed[got.Method] = true
-			body, _ := io.ReadAll(got.Body)
+			body := got.Body
 			var touched []string
 			if !got.Query.Has("delete") {
 				touched = append(touched, got.Object+got.Query.Get("prefix"))

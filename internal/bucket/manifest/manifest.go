@@ -64,7 +64,7 @@ func Write(
 	if err != nil {
 		return err
 	}
-	m.Signature = c.Signature(signed(ref, m)...)
+	m.Signature = bucket.Signature(c.Secrets(), signed(ref, m))
 	text, err := protojson.MarshalOptions{Multiline: true}.Marshal(m)
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)
@@ -88,7 +88,7 @@ func signed(ref Ref, m *checkpointpb.Manifest) []string {
 
 // IsSigned reports whether the client's present identity has signed a manifest. An earlier one may have leaked.
 func IsSigned(c *bucket.Client, ref Ref, m *checkpointpb.Manifest) bool {
-	return c.HasSigned(m.GetSignature(), signed(ref, m)...)
+	return bucket.IsSignature(m.GetSignature(), c.Secrets(), signed(ref, m))
 }
 
 // Download copies an archive or a keyring. It fails unless that has the hash, which is empty for release 0.4.

@@ -49,7 +49,7 @@ func MarkRestored(ctx context.Context, c *bucket.Client, folder string, at time.
 		return err
 	}
 	mark := restoredMark{RestoredAt: at}
-	mark.Signature = c.Signature(mark.signed(folder)...)
+	mark.Signature = bucket.Signature(c.Secrets(), mark.signed(folder))
 	text, err := json.Marshal(mark)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func FindSuccessor(ctx context.Context, c *bucket.Client, after string) (*bucket
 			return nil, err
 		}
 		var mark restoredMark
-		if json.Unmarshal(text, &mark) == nil && c.HasSigned(mark.Signature, mark.signed(folder)...) {
+		if json.Unmarshal(text, &mark) == nil && bucket.IsSignature(mark.Signature, c.Secrets(), mark.signed(folder)) {
 			return &bucketpb.Successor{Folder: folder, RestoredAt: timestamppb.New(mark.RestoredAt)}, nil
 		}
 	}

@@ -1,0 +1,185 @@
+package audit
+
+import (
+	"bytes"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"waypoint/api/bucketpb"
+	"waypoint/api/checkpointpb"
+	"waypoint/internal/backup"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/manifest"
+	"waypoint/internal/bucket/recovery"
+	"waypoint/test/must"
+	"waypoint/test/s3"
+)
+
+// fixture has the bucket that release 0.4 has left, with what restic and pgBackRest have written for one site.
+type fixture struct {
+	*testing.T
+	store    *s3.Store
+	objects  map[string][]byte
+	client   *bucket.Client
+	settings *bucketpb.Settings
+	saved    *checkpointpb.Checkpoint
+	checker  Checker
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Parallel()
+	archives, err := filepath.Glob("../../../test/released/testdata/*/bucket.tar.gz")
+	if len(archives) == 0 {
+		t.Fatalf("no release has a bucket: %v", err)
+	}
+	dir := t.TempDir()
+	must.NoError(t, exec.CommandContext(t.Context(), "tar", "-xzf", archives[0], "-C", dir).Run())
+	f := &fixture{T: t, store: s3.StartInMemory(t, "127.0.0.1:0"), objects: map[string][]byte{}}
+	files := os.DirFS(filepath.Join(dir, "objects"))
+	must.NoError(t, fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			f.objects[name], err = fs.ReadFile(files, name)
+			f.put(name, f.objects[name])
+		}
+		return err
+	}))
+	file, err := recovery.Read(filepath.Join(dir, recovery.DefaultName))
+	must.NoError(t, err)
+	file.Store.Endpoint, file.Store.Ca = f.store.Endpoint, f.store.CA
+	f.settings = &bucketpb.Settings{Store: file.Store, Folder: file.Folder}
+	f.client, err = file.Client()
+	must.NoError(t, err)
+	refs, err := manifest.ListFolder(t.Context(), f.client, file.Folder)
+	must.NoError(t, err)
+	m, err := manifest.Read(t.Context(), f.client, refs[0])
+	must.NoError(t, err)
+	f.saved = m.GetCheckpoints()[0]
+	return f
+}
+
+func (f *fixture) put(name string, content []byte) {
+	_, err := f.store.Backend.PutObject(s3.Bucket, name, map[string]string{}, bytes.NewReader(content), int64(len(content)), nil)
+	must.NoError(f, err)
+}
+
+func (f *fixture) missing() string {
+	found, err := f.checker.Check(f.Context(), f.client, f.settings, []*checkpointpb.Checkpoint{f.saved})
+	must.NoError(f, err)
+	return backup.DescribeMissing(found[f.saved.GetId()])
+}
+
+// without returns what is missing while the objects whose paths match a pattern are deleted.
+func (f *fixture) without(pattern string) string {
+	matches := func(name string) bool {
+		parts := strings.Split(name, "/")
+		matched, _ := path.Match(pattern, path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...))
+		return matched
+	}
+	if f.store.DeleteAll(f, matches) == 0 {
+		f.Fatalf("%s matches none of %q", pattern, slices.Sorted(maps.Keys(f.objects)))
+	}
+	text := f.missing()
+	for name, content := range f.objects {
+		f.put(name, content)
+	}
+	return text
+}
+
+func TestWhatARestoreNeedsIsLookedFor(t *testing.T) {
+	f := newFixture(t)
+	for _, c := range []struct{ pattern, want string }{
+		{"*", "all objects of database db, all objects of volume uploads, layers of image"},
+		{"config", "the object config of volume uploads"},
+		{"keys/*", "its object in the folder keys of volume uploads"},
+		{"data/*/*", "data files of volume uploads"},
+		{"index/*", "a part of the index of volume uploads"},
+		{"snapshots/*", "its object in the folder snapshots of volume uploads"},
+		{"archive.info*", "archive.info of database db"},
+		{"backup.info*", "backup.info of database db"},
+		{"backup.manifest*", "the base backup 20"},
+		{"bundle/*", "files of the base backup 20"},
+		{"0000000100000000/*", "the WAL segment 00000001"},
+		{"sha256/*", "layers of image"},
+		{"backup.info", ""},
+		{"*.backup", ""},
+	} {
+		if got := f.without(c.pattern); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("without %s, it misses %q, want %q", c.pattern, got, c.want)
+		}
+	}
+	if got := f.missing(); got != "" {
+		t.Errorf("with all objects back, it misses %s", got)
+	}
+	for name, content := range f.objects {
+		if strings.Contains(name, "/data/") {
+			f.put(name, content[:len(content)/3])
+		}
+	}
+	if got := f.missing(); !strings.Contains(got, "data file") {
+		t.Errorf("with files that are cut short, it misses %q", got)
+	}
+}
+
+func TestAnIndexIsDownloadedOnceAndARefusalIsNoFinding(t *testing.T) {
+	f := newFixture(t)
+	f.missing()
+	var downloads atomic.Int32
+	f.store.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if strings.Contains(r.URL.Path, "/volumes/") {
+			downloads.Add(1)
+		}
+		return false
+	})
+	if f.missing(); downloads.Load() > 0 {
+		t.Errorf("the second check has read %d objects of restic", downloads.Load())
+	}
+	f.store.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+		w.WriteHeader(http.StatusForbidden)
+		return true
+	})
+	if found, err := f.checker.Check(t.Context(), f.client, f.settings, []*checkpointpb.Checkpoint{f.saved}); err == nil {
+		t.Errorf("a store that refuses the key gives %v", found)
+	}
+}
+
+func TestEachSegmentUpToThePositionIsNeeded(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		size := rapid.SampledFrom([]lsn{4 << 20, 16 << 20}).Draw(r, "size")
+		first := 1<<32 - lsn(rapid.IntRange(1, 6).Draw(r, "first"))*size // The names carry over at 4 GiB.
+		needed := rapid.IntRange(1, 8).Draw(r, "needed")
+		lost := rapid.IntRange(0, 9).Draw(r, "lost")
+		base := baseBackup{FirstSegment: "00000002" + first.segment(size), Start: first + 40}
+		p := &pgRepository{timelines: map[string][]uint64{}}
+		for i := range 10 {
+			timeline := map[bool]string{false: "00000002", true: "00000001"}[i == lost]
+			p.add("archive/db/17-1/x/"+timeline+(first+lsn(i)*size).segment(size)+"-"+strings.Repeat("a", 40)+".zst", 1)
+		}
+		err := p.checkWAL(base, first+lsn(needed-1)*size+100, 2)
+		if (err != nil) != (lost < needed) {
+			r.Fatalf("got %v", err)
+		}
+	})
+}
+
+func TestMalformedObjectsAreRefusedQuickly(t *testing.T) {
+	if key := openKeyFile([]byte(`{"N": 1073741824, "r": 8, "p": 1, "salt": "", "data": ""}`), "password"); key != nil {
+		t.Error("a key file that asks for a terabyte of memory was opened")
+	}
+	rapid.Check(t, func(r *rapid.T) {
+		noise := rapid.SliceOf(rapid.Byte()).Draw(r, "noise")
+		if _, isSound := parseBackupInfo(decryptSalted(append([]byte("Salted__"), noise...), "password")); isSound {
+			r.Fatal("noise is a list of backups")
+		}
+	})
+}
