@@ -32,6 +32,8 @@ func (s *Service) Verify(ctx context.Context, req *checkpointpb.VerifyRequest) (
 		return nil, errs.New(errs.PermissionDenied, "only a job that backs up a workspace verifies its backups")
 	}
 	list := tx.OwnCheckpoints(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	// The leader checks the earlier folders. One that cannot be read any more must not stop new backups.
+	list = slices.DeleteFunc(list, func(c *checkpointpb.Checkpoint) bool { return c.GetFolder() != tx.Bucket().GetFolder() })
 	finishing := asFinished(tx, tx.CheckpointSavedBy(job), req.GetFinishing())
 	if finishing != nil {
 		list = append(list, finishing)

@@ -41,7 +41,7 @@ func TestDeletedBucketOfAReleaseComesBackBeforeAndAfterANewKey(t *testing.T) {
 	s := newShop(t, binDir)
 	store := s.startFlakyStore()
 	dir := s.unpack(archives[0], store)
-	at, err := time.Parse(time.RFC3339, s.now())
+	at, err := time.Parse("-at="+time.RFC3339, s.now())
 	must.NoError(t, err)
 	t.Logf("Deleted %d objects.", store.DeleteAll(t, nil))
 	s.restoreCluster(dir, at)
@@ -73,7 +73,7 @@ func TestBackupsGoOnAfterANewKeyAndAfterLostObjects(t *testing.T) {
 	s.run("backup", "setup", "-new-key", "-recovery-file="+filepath.Join(t.TempDir(), recoveryFile))
 	s.paint("coral")
 	damaged := s.backUp()
-	s.run("database", "restore", "db", "-as=early", "-at="+beforeKey)
+	s.run("database", "restore", "db", "-as=early", beforeKey)
 	if got := s.rows("early"); got != "amber blue" {
 		t.Errorf("the copy has the rows %q", got)
 	}

@@ -68,8 +68,17 @@ func Due(tx *state.Tx) time.Time {
 	}
 	checkedAt := last.GetCheckedAt().AsTime()
 	every := min(max(checkedAt.Sub(tx.Bucket().GetCreatedAt().AsTime()), minEvery), maxEvery)
-	if slices.ContainsFunc(tx.Checkpoints("", ""), func(c *checkpointpb.Checkpoint) bool { return len(c.GetMissing()) > 0 }) {
-		every = min(every, retryPause)
+	var savedAt []time.Time
+	for _, c := range tx.Checkpoints("", "") {
+		if len(c.GetMissing()) > 0 {
+			every = min(every, retryPause)
+		}
+		if c.GetFolder() == tx.Bucket().GetFolder() {
+			savedAt = append(savedAt, c.GetSavedAt().AsTime())
+		}
+	}
+	if len(savedAt) > 0 && checkedAt.Before(slices.MinFunc(savedAt, time.Time.Compare)) {
+		return checkedAt // The last audit has measured an empty folder.
 	}
 	return checkedAt.Add(every)
 }

@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -135,6 +137,13 @@ func TestOldMachinesThatReturnLearnOfTheRestoredCluster(t *testing.T) {
 		})
 	}
 
+	provider := filepath.Join(t.TempDir(), "provider")
+	must.NoError(t, os.WriteFile(provider, []byte("#!/bin/sh\ntouch \"$0.called\"\n"), 0o700))
+	changesDNS := func() bool {
+		_, err := os.Stat(provider + ".called")
+		return err == nil
+	}
+	w.old.Config.DNSProvider.Provider, w.old.Config.DNSProvider.Names = provider, "example.com"
 	must.NoError(t, w.old.Restart(t.Context(), 0, addr, ""))
 	old := w.dial(w.old)
 	says(checkpointpb.NewBackupServiceClient(old), "so this one runs no schedules")
@@ -146,8 +155,10 @@ func TestOldMachinesThatReturnLearnOfTheRestoredCluster(t *testing.T) {
 	must.NoError(t, restored.Restart(t.Context(), 0, restoredAddr, "")) // It would look again within a minute.
 	says(checkpointpb.NewBackupServiceClient(w.dial(restored)), "are running again")
 
-	cleared, err := bucketpb.NewBucketServiceClient(old).ClearMark(t.Context(), &bucketpb.ClearMarkRequest{})
-	if err != nil || cleared.GetSettings().GetSuccessor() != nil {
-		t.Errorf("after the mark was cleared: %v, %v", cleared, err)
+	if changesDNS() {
+		t.Error("the old cluster has called its DNS provider")
 	}
+	_, err := bucketpb.NewBucketServiceClient(old).ClearMark(t.Context(), &bucketpb.ClearMarkRequest{})
+	must.NoError(t, err)
+	wait.For(t, time.Minute, "the old cluster to go on with its work", changesDNS)
 }
