@@ -14,7 +14,7 @@ import (
 func backupForgetCommand() *cli.Command {
 	f := cli.NewFlags()
 	var gone bool
-	f.Bool(&gone, "gone", "forget all backups of which the bucket has lost objects, in all projects")
+	f.Bool(&gone, "gone", "forget what the bucket has lost of the backups of all projects; their other parts stay")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
@@ -33,7 +33,7 @@ The command names the folders of the bucket that only these backups needed. Dele
 			}
 			count := amount.Count(len(ids), "backup")
 			if gone {
-				count = "the backups that are gone from the bucket"
+				count = "the parts of backups that are gone from the bucket"
 			}
 			if err := approve.Confirm(env, "A forgotten backup cannot be restored. Forget "+count+"?"); err != nil {
 				return err
@@ -48,7 +48,10 @@ The command names the folders of the bucket that only these backups needed. Dele
 					for _, location := range reply.GetUnused() {
 						fmt.Fprintf(w, "No longer needed: %s\n", output.Escape(location))
 					}
-					return output.Linef("Forgot %s.", amount.Count(max(len(ids), len(reply.GetIds())), "backup"))(w)
+					if gone {
+						return output.Linef("Forgot what was gone of %s.", amount.Count(len(reply.GetIds()), "backup"))(w)
+					}
+					return output.Linef("Forgot %s.", count)(w)
 				})
 			})
 		},

@@ -204,6 +204,16 @@ func checkpointsForget(o *op, c *commandpb.CheckpointsForget) (*commandpb.Result
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(c.GetIds()))) {
 		deleteCheckpoint(o, o.Checkpoint(id))
 	}
+	for _, id := range c.GetIncompleteIds() {
+		row := o.Checkpoint(id)
+		switch {
+		case len(row.GetMissing()) == 0: // An audit has found the objects again.
+		case o.RestoreNeeds(row):
+			return nil, errs.New(errs.Conflict, "a restore needs backup %s: finish that first", id)
+		default:
+			forgetMissing(o, row)
+		}
+	}
 	return done(), nil
 }
 

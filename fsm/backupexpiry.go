@@ -2,8 +2,8 @@ package fsm
 
 import (
 	"maps"
+	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -61,28 +61,58 @@ func expireRepository(o *op, ref state.WorkspaceRef, location string, keep time.
 			continue
 		}
 		row := proto.CloneOf(c)
-		row.Partial = true
-		row.Missing = slices.DeleteFunc(row.Missing, func(m *checkpointpb.Missing) bool {
-			return m.GetPath() != "" && strings.HasSuffix(location, "/"+m.GetPath())
-		})
-		for _, v := range row.GetVolumes() {
-			if v.GetRepository().GetStore().Location() == location {
-				v.Repository, v.BackupId, v.Bytes = nil, "", 0
-				row.LeftOut = append(row.LeftOut, "volume "+v.GetName()+" (its backup has expired)")
-			}
-		}
-		for _, db := range row.GetDatabases() {
-			if db.GetRepository().GetStore().Location() == location {
-				db.Repository, db.Bytes = nil, 0
-				row.LeftOut = append(row.LeftOut, "database "+db.GetName()+" (its backup has expired)")
-			}
-		}
-		if len(row.Stores()) == 0 {
-			deleteCheckpoint(o, c)
-		} else {
-			state.Put(o.WriteTx, row)
+		dropRepository(row, location, "its backup has expired")
+		putOrDelete(o, row)
+	}
+}
+
+// dropRepository takes the volume or the database with a repository out of a checkpoint. It changes row.
+func dropRepository(row *checkpointpb.Checkpoint, location, why string) {
+	row.Partial = true
+	for _, v := range row.GetVolumes() {
+		if v.GetRepository().GetStore().Location() == location {
+			v.Repository, v.BackupId, v.Bytes = nil, "", 0
+			row.LeftOut = append(row.LeftOut, "volume "+v.GetName()+" ("+why+")")
 		}
 	}
+	for _, db := range row.GetDatabases() {
+		if db.GetRepository().GetStore().Location() == location {
+			db.Repository, db.Bytes = nil, 0
+			row.LeftOut = append(row.LeftOut, "database "+db.GetName()+" ("+why+")")
+		}
+	}
+	row.Missing = slices.DeleteFunc(row.Missing, func(m *checkpointpb.Missing) bool {
+		return m.GetPath() != "" && !usesRepository(row, m.GetPath())
+	})
+}
+
+// putOrDelete records a checkpoint that has lost parts. It deletes one without data, unless that has the secrets which the
+// older checkpoints of a destroyed workspace need.
+func putOrDelete(o *op, row *checkpointpb.Checkpoint) {
+	hasSecretsOfOthers := row.GetSettings() != nil && o.Checkpoints(row.GetProject(), row.GetWorkspace())[0].GetId() != row.GetId()
+	if len(row.Stores()) == 0 && !hasSecretsOfOthers {
+		deleteCheckpoint(o, o.Checkpoint(row.GetId()))
+	} else {
+		state.Put(o.WriteTx, row)
+	}
+}
+
+// forgetMissing gives up the parts of a checkpoint whose objects are missing. Its other parts may be the last backups of
+// what has been destroyed, so they stay.
+func forgetMissing(o *op, c *checkpointpb.Checkpoint) {
+	const why = "the bucket has lost it"
+	row := proto.CloneOf(c)
+	for _, m := range c.GetMissing() {
+		if m.GetImage() == "" {
+			dropRepository(row, "s3://"+path.Join(o.Bucket().GetStore().GetBucket(), m.GetPath()), why)
+			continue
+		}
+		row.Images = slices.DeleteFunc(row.Images, func(image *checkpointpb.Image) bool { return image.GetName() == m.GetImage() })
+		row.LacksImages = true
+		row.LeftOut = append(row.LeftOut, "image "+m.GetImage()+" ("+why+")")
+	}
+	row.Missing = nil
+	putOrDelete(o, row)
 }
 
 // markShrinking compares a checkpoint that is being saved with the whole one before it. It changes row.

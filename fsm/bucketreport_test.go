@@ -71,6 +71,26 @@ func TestABackupWithMissingObjectsDoesNotCountUntilTheyAreBack(t *testing.T) {
 	want("b3", first+".2", "objects of 1 backup are gone")
 }
 
+func TestForgettingWhatIsGoneKeepsTheOtherParts(t *testing.T) {
+	m := newShop(t)
+	in := func(path string) *checkpointpb.Repository {
+		return &checkpointpb.Repository{Store: &backuppb.Store{Gateway: true, Bucket: "acme", Path: path}}
+	}
+	withLostVolume := func(id string, databases ...*checkpointpb.Database) *checkpointpb.Checkpoint {
+		return &checkpointpb.Checkpoint{
+			Id: id, Project: "shop", Workspace: "default", SavedAt: m.stamp(), Databases: databases,
+			Volumes: []*checkpointpb.Volume{{Name: "data", BackupId: "ab", Repository: in("lost")}},
+			Missing: []*checkpointpb.Missing{{Volume: "data", Path: "lost"}},
+		}
+	}
+	m.withArchivedBucket(withLostVolume("a"), withLostVolume("b", &checkpointpb.Database{Name: "db", Repository: in("whole")}))
+	m.ok(m.do(&commandpb.CheckpointsForget{IncompleteIds: []string{"a", "b"}}))
+	left := m.store.Read().Checkpoints("", "")
+	if len(left) != 1 || len(left[0].Stores()) != 1 || left[0].Stores()[0].GetPath() != "whole" || left[0].IsWhole() || left[0].Missing != nil {
+		t.Errorf("got %v", left)
+	}
+}
+
 func TestANewKeyKeepsTheBackupsSoFar(t *testing.T) {
 	m := newBackingUp(t)
 	m.endUp()

@@ -754,7 +754,7 @@ func (*SetTestResponse) Descriptor() ([]byte, []int) {
 type ForgetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ids   []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	// incomplete adds all checkpoints of which the bucket has lost objects. Since node version 7.
+	// incomplete also gives up the parts of all checkpoints of which the bucket has lost objects. Since node version 7.
 	Incomplete    bool `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2686,8 +2686,10 @@ func (x *CheckpointFinish) GetRequest() *checkpointpb.FinishRequest {
 }
 
 type CheckpointsForget struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ids   []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// incomplete_ids name checkpoints that lose only the parts whose objects are missing. Since node version 7.
+	IncompleteIds []string `protobuf:"bytes,2,rep,name=incomplete_ids,json=incompleteIds,proto3" json:"incomplete_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2725,6 +2727,13 @@ func (*CheckpointsForget) Descriptor() ([]byte, []int) {
 func (x *CheckpointsForget) GetIds() []string {
 	if x != nil {
 		return x.Ids
+	}
+	return nil
+}
+
+func (x *CheckpointsForget) GetIncompleteIds() []string {
+	if x != nil {
+		return x.IncompleteIds
 	}
 	return nil
 }
@@ -12607,9 +12616,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x123\n" +
 	"\x06volume\x18\x02 \x01(\v2\x1b.waypoint.checkpoint.VolumeR\x06volume\"P\n" +
 	"\x10CheckpointFinish\x12<\n" +
-	"\arequest\x18\x01 \x01(\v2\".waypoint.checkpoint.FinishRequestR\arequest\"%\n" +
+	"\arequest\x18\x01 \x01(\v2\".waypoint.checkpoint.FinishRequestR\arequest\"L\n" +
 	"\x11CheckpointsForget\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"Q\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\x12%\n" +
+	"\x0eincomplete_ids\x18\x02 \x03(\tR\rincompleteIds\"Q\n" +
 	"\x0fVolumesLeaveOut\x12>\n" +
 	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"J\n" +
 	"\fImagesReport\x12:\n" +

@@ -130,13 +130,14 @@ func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (
 	if err != nil {
 		return nil, err
 	}
-	forgotten := savedIDs(before, req.GetIds())
+	forget := &commandpb.CheckpointsForget{Ids: savedIDs(before, req.GetIds())}
 	for _, c := range before.Checkpoints("", "") {
-		if req.GetIncomplete() && len(c.GetMissing()) > 0 && !slices.Contains(forgotten, c.GetId()) {
-			forgotten = append(forgotten, c.GetId())
+		if req.GetIncomplete() && len(c.GetMissing()) > 0 && !slices.Contains(forget.GetIds(), c.GetId()) {
+			forget.IncompleteIds = append(forget.IncompleteIds, c.GetId())
 		}
 	}
-	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: &commandpb.CheckpointsForget{Ids: forgotten}}
+	forgotten := slices.Concat(forget.GetIds(), forget.GetIncompleteIds())
+	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: forget}
 	if _, err := s.cfg.State.Write(ctx, command); err != nil {
 		return nil, err
 	}
