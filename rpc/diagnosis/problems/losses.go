@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/notifypb"
+	"waypoint/internal/clock"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -74,8 +75,8 @@ func (s *scan) checkEvictions() {
 			lost := byKey[key]
 			lost.volumes = append(lost.volumes, v.GetName())
 			lost.machines = append(lost.machines, e.GetMachine())
-			lost.last = later(lost.last, at)
-			lost.newest = later(lost.newest, e.GetSnapshot().GetCreatedAt().AsTime())
+			lost.last = clock.Later(lost.last, at)
+			lost.newest = clock.Later(lost.newest, e.GetSnapshot().GetCreatedAt().AsTime())
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
@@ -97,13 +98,6 @@ func (s *scan) checkEvictions() {
 		}
 		s.add(p)
 	}
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // distinct lists names in their order, each once.
