@@ -52,16 +52,16 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "read the recovery file: %w", err)
 	}
-	d := newDocument(string(text))
-	if !d.has("waypoint_recovery") && !d.has("identity") {
+	r := newReader(string(text))
+	if !r.has("waypoint_recovery") && !r.has("identity") {
 		return nil, errs.New(errs.Invalid, `%s is not a recovery file, as "waypoint backup setup" writes it`, path)
 	}
-	if d.number("waypoint_recovery") > format {
+	if r.number("waypoint_recovery") > format {
 		return nil, errs.New(errs.Invalid, "the recovery file %s is from a newer release: upgrade this program", path)
 	}
-	f := &File{Store: readStore(d), Secrets: readSecrets(d), Folder: d.optional("folder"), Signed: d.raw("signed") == "true"}
-	if d.damage != nil {
-		return nil, errs.New(errs.Invalid, "in the recovery file %s, %w: correct it, or use another copy", path, d.damage)
+	f := &File{Store: readStore(r), Secrets: readSecrets(r), Folder: r.optional("folder"), Signed: r.raw("signed") == "true"}
+	if r.damage != nil {
+		return nil, errs.New(errs.Invalid, "in the recovery file %s, %w: correct it, or use another copy", path, r.damage)
 	}
 	return f, nil
 }
@@ -69,46 +69,42 @@ func Read(path string) (*File, error) {
 // pemSpace is where a wrapped line can have lost the only spaces that a certificate has.
 var pemSpace = regexp.MustCompile(`(-BEGIN|-END) *(CERTIFICATE-)`)
 
-func readStore(d *document) *backuppb.Store {
+func readStore(r *reader) *backuppb.Store {
 	isSet := func(text string) bool { return text != "" }
 	store := &backuppb.Store{
-		Endpoint: d.checked("endpoint", backup.ValidEndpoint, "is not like https://HOST or https://HOST:PORT"),
-		Region:   d.checked("region", isSet, "is empty"),
-		Bucket:   d.checked("bucket", isSet, "is empty"),
-		Path:     d.required("path"),
+		Endpoint: r.checked("endpoint", backup.ValidEndpoint, "is not like https://HOST or https://HOST:PORT"),
+		Region:   r.checked("region", isSet, "is empty"),
+		Bucket:   r.checked("bucket", isSet, "is empty"),
+		Path:     r.required("path"),
 	}
-	name := "ca_lines"
-	if d.has("ca") { // Release 0.4 has written this field, and users may add it.
-		name = "ca"
-	}
-	store.Ca = pemSpace.ReplaceAllString(d.optional(name), "$1 $2")
+	store.Ca = pemSpace.ReplaceAllString(r.optional("ca"), "$1 $2")
 	if store.GetCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(store.GetCa())) {
-		d.fail(name, "has no whole certificate")
+		r.fail("ca", "has no whole certificate")
 	}
 	return store
 }
 
-func readSecrets(d *document) *bucketpb.Secrets {
+func readSecrets(r *reader) *bucketpb.Secrets {
 	identityIn := func(name, text string) string {
 		identity := strings.ToUpper(strings.Join(strings.Fields(text), ""))
 		if _, err := age.ParseX25519Identity(identity); err != nil {
-			d.fail(name, "has a wrong or a missing character")
+			r.fail(name, "has a wrong or a missing character")
 		}
 		return identity
 	}
 	secrets := &bucketpb.Secrets{
-		AccessKeyId:     d.required("access_key_id"),
-		SecretAccessKey: d.required("secret_access_key"),
-		Identity:        identityIn("identity", d.required("identity")),
+		AccessKeyId:     r.required("access_key_id"),
+		SecretAccessKey: r.required("secret_access_key"),
+		Identity:        identityIn("identity", r.required("identity")),
 	}
-	identities, folders := d.list("earlier_identities"), d.list("replaced_in")
+	identities, folders := r.list("earlier_identities"), r.list("replaced_in")
 	if len(identities) != len(folders) {
-		d.fail("earlier_identities", `has not as many lines as "replaced_in"`)
+		r.fail("earlier_identities", `has not as many lines as "replaced_in"`)
 		return secrets
 	}
 	for i, text := range identities {
 		if _, err := ids.Time(folders[i]); err != nil {
-			d.fail("replaced_in", "has a wrong or a missing character")
+			r.fail("replaced_in", "has a wrong or a missing character")
 		}
 		earlier := &bucketpb.EarlierIdentity{Identity: identityIn("earlier_identities", text), NextFolder: folders[i]}
 		secrets.Earlier = append(secrets.Earlier, earlier)
@@ -116,34 +112,28 @@ func readSecrets(d *document) *bucketpb.Secrets {
 	return secrets
 }
 
-// fields returns the content of the file, in which users can correct the endpoint and the store's key.
-func (f *File) fields() []field {
-	fields := []field{
-		{"about", "This file opens and can delete all backups of a cluster."},
-		{"advice", "Keep it secret, and outside of the cluster."},
-		{"usage", "waypoint machine init HOST... -restore=FILE"},
-		{"waypoint_recovery", format},
-		{"endpoint", f.Store.GetEndpoint()},
-		{"region", f.Store.GetRegion()},
-		{"bucket", f.Store.GetBucket()},
-		{"path", f.Store.GetPath()},
-		{"folder", f.Folder},
-		{"access_key_id", f.Secrets.GetAccessKeyId()},
-		{"secret_access_key", f.Secrets.GetSecretAccessKey()},
-		{"signed", f.Signed},
+func (f *File) document() document {
+	d := document{
+		About:           "This file opens and can delete all backups of a cluster.",
+		Advice:          "Keep it secret, and outside of the cluster.",
+		Usage:           "waypoint machine init HOST... -restore=FILE",
+		Format:          format,
+		Endpoint:        f.Store.GetEndpoint(),
+		Region:          f.Store.GetRegion(),
+		Bucket:          f.Store.GetBucket(),
+		Path:            f.Store.GetPath(),
+		Folder:          f.Folder,
+		AccessKeyID:     f.Secrets.GetAccessKeyId(),
+		SecretAccessKey: f.Secrets.GetSecretAccessKey(),
+		Signed:          f.Signed,
+		CA:              f.Store.GetCa(),
+		Identity:        f.Secrets.GetIdentity(),
 	}
-	if ca := f.Store.GetCa(); ca != "" {
-		fields = append(fields, field{"ca_lines", strings.Split(ca, "\n")})
-	}
-	var identities, folders []string
 	for _, earlier := range f.Secrets.GetEarlier() {
-		identities = append(identities, earlier.GetIdentity())
-		folders = append(folders, earlier.GetNextFolder())
+		d.EarlierIdentities = append(d.EarlierIdentities, earlier.GetIdentity())
+		d.ReplacedIn = append(d.ReplacedIn, earlier.GetNextFolder())
 	}
-	if len(identities) > 0 {
-		fields = append(fields, field{"earlier_identities", identities}, field{"replaced_in", folders})
-	}
-	return append(fields, field{"identity", f.Secrets.GetIdentity()})
+	return d
 }
 
 // Client returns a client that only reads the bucket.
@@ -151,7 +141,7 @@ func (f *File) Client() (*bucket.Client, error) { return bucket.New(f.Store, f.S
 
 // Create writes a new file that only its owner can read. It fails with fs.ErrExist if the path is taken.
 func (f *File) Create(path string) error {
-	text, err := encode(f.fields())
+	text, err := f.document().encode()
 	if err != nil {
 		return err
 	}
@@ -159,7 +149,7 @@ func (f *File) Create(path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(text)
+	_, err = file.Write(append(text, '\n'))
 	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}

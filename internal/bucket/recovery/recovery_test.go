@@ -62,7 +62,7 @@ func TestTheFileIsJSONInShortLines(t *testing.T) {
 		t.Errorf("a script reads %+v", fields)
 	}
 	for line := range strings.SplitSeq(text, "\n") {
-		if len(line) > 78 {
+		if len(line) > 78 && !strings.Contains(line, "CERTIFICATE") {
 			t.Errorf("a mail program would wrap %q", line)
 		}
 	}
@@ -112,7 +112,7 @@ func TestTheDamagedLineIsNamed(t *testing.T) {
 		{`"access_key_id": "AKIAEXAMPLE",`, ``, `the line with "access_key_id" is missing`},
 		{`"path": "",`, `"path": "", "bucket": "other",`, `line 9 is damaged: "bucket" is there twice`},
 		{identity, identity[:30] + identity[31:], `"identity" has a wrong or a missing character`},
-		{"-----END", "", `"ca_lines" has no whole certificate`},
+		{"-----END", "", `"ca" has no whole certificate`},
 		{`"waypoint_recovery": 1`, `"waypoint_recovery": 2`, "newer release"},
 		{text, "PORT=80", "is not a recovery file"},
 	} {

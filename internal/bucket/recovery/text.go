@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -15,35 +14,33 @@ import (
 // The file is JSON, but it is read years later, out of a mail or a password manager. So it is written in short lines,
 // and the reader looks only for the names of its fields and their values.
 
-// maxLine is the length from which a value gets a line of its own. Mail programs wrap longer lines.
-const maxLine = 72
-
-// field is a name with a string, a list of strings, a number or a boolean.
-type field struct {
-	name  string
-	value any
+// document is the file's JSON, in which users can correct the endpoint and the store's key.
+type document struct {
+	About           string `json:"about"`
+	Advice          string `json:"advice"`
+	Usage           string `json:"usage"`
+	Format          int    `json:"waypoint_recovery"`
+	Endpoint        string `json:"endpoint"`
+	Region          string `json:"region"`
+	Bucket          string `json:"bucket"`
+	Path            string `json:"path"`
+	Folder          string `json:"folder"`
+	AccessKeyID     string `json:"access_key_id"`
+	SecretAccessKey string `json:"secret_access_key"`
+	Signed          bool   `json:"signed"`
+	CA              string `json:"ca,omitempty"` // the only value that is always too long for a line
+	// EarlierIdentities and ReplacedIn have the fields of each bucketpb.EarlierIdentity.
+	EarlierIdentities []string `json:"earlier_identities,omitempty"`
+	ReplacedIn        []string `json:"replaced_in,omitempty"`
+	Identity          string   `json:"identity"`
 }
 
-func encode(fields []field) ([]byte, error) {
-	var entries []string
-	for _, f := range fields {
-		var text bytes.Buffer
-		encoder := json.NewEncoder(&text)
-		encoder.SetEscapeHTML(false)
-		if err := encoder.Encode(f.value); err != nil {
-			return nil, err
-		}
-		value := strings.TrimSpace(text.String())
-		if _, isList := f.value.([]string); isList {
-			value = "[\n" + strings.ReplaceAll(value[1:len(value)-1], `","`, "\",\n\"") + "\n]"
-		}
-		entry := fmt.Sprintf("%q: %s", f.name, value)
-		if firstLine, _, _ := strings.Cut(entry, "\n"); len(firstLine) >= maxLine {
-			entry = fmt.Sprintf("%q:\n%s", f.name, value)
-		}
-		entries = append(entries, entry)
-	}
-	return []byte("{\n" + strings.Join(entries, ",\n") + "\n}\n"), nil
+// longValue matches a value that needs a line of its own.
+var longValue = regexp.MustCompile(`(?m)^("\w+":) (.{60,})$`)
+
+func (d document) encode() ([]byte, error) {
+	text, err := json.MarshalIndent(d, "", "")
+	return longValue.ReplaceAll(text, []byte("$1\n$2")), err
 }
 
 const quoted = `"(?:[^"\\]|\\[\s\S])*"`
@@ -56,63 +53,63 @@ var (
 	fieldValue = regexp.MustCompile(`^(` + quoted + `|\[(?:\s*` + quoted + `\s*,?)*\s*\]|\d+|true|false)(?:[\s,}]|$)`)
 )
 
-// document is the text of a file. Its methods note the first damage that they meet.
-type document struct {
+// reader has the text of a file. Its methods note the first damage that they meet.
+type reader struct {
 	text   string
 	damage error
 }
 
-// newDocument undoes what editors and mail programs do to a text. It keeps the lines.
-func newDocument(text string) *document {
-	text = strings.Map(func(r rune) rune {
+// newReader undoes what editors and mail programs do to a text. It keeps the lines.
+func newReader(text string) *reader {
+	text = strings.Map(func(c rune) rune {
 		switch {
-		case textfile.IsCurlyQuote(r) || r == '«' || r == '»':
+		case textfile.IsCurlyQuote(c) || c == '«' || c == '»':
 			return '"'
-		case unicode.Is(unicode.Cf, r):
+		case unicode.Is(unicode.Cf, c):
 			return -1
-		case textfile.IsInvisible(r):
+		case textfile.IsInvisible(c):
 			return ' '
-		case unicode.Is(unicode.Pd, r):
+		case unicode.Is(unicode.Pd, c):
 			return '-'
 		}
-		return r
+		return c
 	}, text)
-	return &document{text: replyPrefix.ReplaceAllString(text, "")}
+	return &reader{text: replyPrefix.ReplaceAllString(text, "")}
 }
 
 // find returns the places of a field's values.
-func (d *document) find(name string) [][]int {
-	return regexp.MustCompile(`"\s*`+name+`\s*"\s*:\s*`).FindAllStringIndex(d.text, -1)
+func (r *reader) find(name string) [][]int {
+	return regexp.MustCompile(`"\s*`+name+`\s*"\s*:\s*`).FindAllStringIndex(r.text, -1)
 }
 
-func (d *document) has(name string) bool { return d.find(name) != nil }
+func (r *reader) has(name string) bool { return r.find(name) != nil }
 
 // fail notes that a field is damaged, or else missing.
-func (d *document) fail(name, problem string) {
-	if at := regexp.MustCompile(`\b` + name + `\b`).FindStringIndex(d.text); at != nil {
-		d.failAt(at[0], name, problem)
-	} else if d.damage == nil {
-		d.damage = fmt.Errorf("the line with %q is missing", name)
+func (r *reader) fail(name, problem string) {
+	if at := regexp.MustCompile(`\b` + name + `\b`).FindStringIndex(r.text); at != nil {
+		r.failAt(at[0], name, problem)
+	} else if r.damage == nil {
+		r.damage = fmt.Errorf("the line with %q is missing", name)
 	}
 }
 
-func (d *document) failAt(offset int, name, problem string) {
-	if d.damage == nil {
-		d.damage = fmt.Errorf("line %d is damaged: %q %s", 1+strings.Count(d.text[:offset], "\n"), name, problem)
+func (r *reader) failAt(offset int, name, problem string) {
+	if r.damage == nil {
+		r.damage = fmt.Errorf("line %d is damaged: %q %s", 1+strings.Count(r.text[:offset], "\n"), name, problem)
 	}
 }
 
 // raw returns the JSON of a field without line breaks, or "" if it is missing or damaged.
-func (d *document) raw(name string) (value string) {
-	for _, at := range d.find(name) {
-		match := fieldValue.FindStringSubmatch(d.text[at[1]:])
+func (r *reader) raw(name string) (value string) {
+	for _, at := range r.find(name) {
+		match := fieldValue.FindStringSubmatch(r.text[at[1]:])
 		if match == nil {
-			d.failAt(at[0], name, "has lost a quote or a bracket")
+			r.failAt(at[0], name, "has lost a quote or a bracket")
 			return ""
 		}
 		next := lineBreak.ReplaceAllString(match[1], "")
 		if value != "" && next != value {
-			d.failAt(at[0], name, "is there twice, with different values")
+			r.failAt(at[0], name, "is there twice, with different values")
 		}
 		value = next
 	}
@@ -120,11 +117,11 @@ func (d *document) raw(name string) (value string) {
 }
 
 // list returns the strings of a field that may be missing.
-func (d *document) list(name string) (values []string) {
-	for _, text := range oneString.FindAllString(d.raw(name), -1) {
+func (r *reader) list(name string) (values []string) {
+	for _, text := range oneString.FindAllString(r.raw(name), -1) {
 		var value string
 		if json.Unmarshal([]byte(text), &value) != nil {
-			d.fail(name, "has a wrong backslash or a control character")
+			r.fail(name, "has a wrong backslash or a control character")
 		}
 		values = append(values, value)
 	}
@@ -132,31 +129,31 @@ func (d *document) list(name string) (values []string) {
 }
 
 // optional returns the string of a field that may be missing or empty.
-func (d *document) optional(name string) string {
-	return strings.Trim(strings.Join(d.list(name), "\n"), " ")
+func (r *reader) optional(name string) string {
+	return strings.Trim(strings.Join(r.list(name), "\n"), " ")
 }
 
 // required returns the string of a field, which may be empty.
-func (d *document) required(name string) string {
-	if !d.has(name) {
-		d.fail(name, "has lost a quote or its colon")
+func (r *reader) required(name string) string {
+	if !r.has(name) {
+		r.fail(name, "has lost a quote or its colon")
 	}
-	return d.optional(name)
+	return r.optional(name)
 }
 
 // checked returns the string of a field that must pass a test.
-func (d *document) checked(name string, isValid func(string) bool, problem string) string {
-	value := d.required(name)
+func (r *reader) checked(name string, isValid func(string) bool, problem string) string {
+	value := r.required(name)
 	if !isValid(value) {
-		d.fail(name, problem)
+		r.fail(name, problem)
 	}
 	return value
 }
 
-func (d *document) number(name string) int {
-	number, err := strconv.Atoi(d.raw(name))
+func (r *reader) number(name string) int {
+	number, err := strconv.Atoi(r.raw(name))
 	if err != nil {
-		d.fail(name, "has no number")
+		r.fail(name, "has no number")
 	}
 	return number
 }
