@@ -62,7 +62,9 @@ func execStart(o *op, c *commandpb.ExecStart) (*commandpb.Result, error) {
 		return unchanged(s.GetId()), nil
 	}
 	state.Put(o.WriteTx, row)
-	closeWayBack(o, o.Deployment(row.GetDeploymentId()), "a user has run a command in the new version")
+	if commandpb.JobOf(row.GetTokenId()) == nil { // Before a version is ready, a job only checks its progress.
+		closeWayBack(o, o.Deployment(row.GetDeploymentId()), "a user has run a command in the new version")
+	}
 	return done(s.GetId()), nil
 }
 

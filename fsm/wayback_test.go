@@ -61,6 +61,8 @@ func TestTheJobAfterALostOneTakesTheWayBack(t *testing.T) {
 	if noted := k.store.Read().Checkpoint("a").GetKept().GetDeployments(); len(noted) != 1 {
 		t.Errorf("the checkpoint names the deployments %v", noted)
 	}
+	check := &execpb.Session{Id: "s", InstanceId: "i", App: shopRef(), DeploymentId: "new", TokenId: commandpb.JobTokenID("a", 1)}
+	k.ok(k.as(node1, &commandpb.ExecStart{Session: check}))
 	k.ok(k.lead(&commandpb.JobExpire{Fence: fenceOf("a", 1), RestoreId: "cleanup"}))
 	k.ok(k.lead(&commandpb.JobAssign{Id: "cleanup", RunnerId: "new"}))
 	token := commandpb.JobTokenID("cleanup", 1)
