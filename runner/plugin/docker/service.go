@@ -94,7 +94,7 @@ func deployService(
 	if err := s.prepareMachine(ctx, req, image); err != nil {
 		return false, err
 	}
-	isEnclosed := len(body.Networks) == 0 && !body.ProjectNetwork && len(udpClaims(req.Ports)) == 0
+	isEnclosed := len(body.Networks) == 0 && len(udpClaims(req.Ports)) == 0
 	return s.run(ctx, req.Output, func(replaces bool) error {
 		if err := req.Announce(ctx, plugin.Start{Replaces: replaces, IsEnclosed: isEnclosed}); err != nil {
 			return err
