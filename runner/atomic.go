@@ -26,6 +26,7 @@ type atomicUpdate struct {
 	retired    sync.Map                 // has the IDs of the deployments that must stay stopped although they serve
 	excused    sync.Map                 // has the IDs of the deployments that may wait for the end of the hold
 	project    *projectfile.Project     // nil unless the update deploys from a project
+	changing   []string                 // the names of the apps of that project that get new versions
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
 	interrupt context.CancelCauseFunc
 

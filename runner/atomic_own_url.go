@@ -53,8 +53,9 @@ func (w *urlWaiter) excuse(ctx context.Context, v vitals) bool {
 	return true
 }
 
-// findAwaited returns the host of another app that the deployment's settings or last lines name, or an excused app that
-// it uses. Otherwise it returns "", also after an error, because the question is repeated.
+// findAwaited returns the host of another app that the deployment's settings or last lines name. It also returns an app
+// that the deployment uses, if that app is excused, or if it has a URL and the update cannot have broken the deployment.
+// Otherwise it returns "", also after an error, because the question is repeated.
 func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
 	status, err := w.deployments.Status(ctx, &deploymentpb.StatusRequest{App: w.AppRef("")})
 	if err != nil {
@@ -67,11 +68,13 @@ func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
 	for _, i := range v.instances[:min(len(v.instances), failedShown)] {
 		texts = append(texts, lastOutput(ctx, w.operation, i, lastLines))
 	}
+	isUnaffected := !w.Spec.RollsBackData() && w.attempt.update.leavesAlone(w.row, status.GetApps())
 	for _, other := range status.GetApps() {
 		if other.GetApp().GetApp() == w.row.GetApp().GetApp() {
 			continue
 		}
-		if uses(w.row, other.GetReleased()) && w.attempt.update.excuses(other.GetReleased()) {
+		mayBeAwaited := w.attempt.update.excuses(other.GetReleased()) || (isUnaffected && len(other.GetUrls()) > 0)
+		if uses(w.row, other.GetReleased()) && mayBeAwaited {
 			return other.GetApp().GetApp()
 		}
 		for _, address := range other.GetUrls() {
@@ -82,6 +85,37 @@ func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
 		}
 	}
 	return ""
+}
+
+// noteApps records the apps that a pipeline is about to start. The update may be nil.
+func (u *atomicUpdate) noteApps(p *pipeline, apps []*projectfile.App) {
+	if u == nil {
+		return
+	}
+	u.project = p.project
+	for _, app := range apps {
+		if prepared := p.prepared[app.Name]; prepared == nil || prepared.same == nil {
+			u.changing = append(u.changing, app.Name)
+		}
+	}
+}
+
+// leavesAlone reports whether a deployment has nothing to do with the changed apps: it neither uses one nor is used by
+// one, directly or not, and it shares no volume with one.
+func (u *atomicUpdate) leavesAlone(d *deploymentpb.Deployment, apps []*deploymentpb.AppStatus) bool {
+	name := d.GetApp().GetApp()
+	if u.project == nil || u.project.App(name) == nil {
+		return false
+	}
+	isOwn := func(id string) bool { return slices.Contains(d.GetStorage().GetMountedCopies(), id) }
+	for _, other := range apps {
+		sharesVolume := slices.ContainsFunc(other.GetReleased().GetStorage().GetMountedCopies(), isOwn)
+		if sharesVolume && slices.Contains(u.changing, other.GetApp().GetApp()) {
+			return false
+		}
+	}
+	isRelated := func(changed string) bool { return u.project.ReliesOn(name, changed) || u.project.ReliesOn(changed, name) }
+	return !slices.ContainsFunc(u.changing, isRelated)
 }
 
 // settings returns the deployment's app as the job's project or its recipe has it, or nil.

@@ -183,9 +183,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 
 // startApps runs the stages of apps that are deployed, each when its dependencies allow.
 func (p *pipeline) startApps(ctx context.Context, apps []*projectfile.App) error {
-	if u := p.attempt.update; u != nil {
-		u.project = p.project
-	}
+	p.attempt.update.noteApps(p, apps)
 	group := newStartGroup(apps)
 	group.goesOn = p.replay.restores()
 	label := p.labeler(apps)

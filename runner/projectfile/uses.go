@@ -31,6 +31,18 @@ func (p *Project) Uses(app *App) []string {
 	return uses[:min(len(uses), maxUses)]
 }
 
+// ReliesOn reports whether an app is another one or uses it, directly or not.
+func (p *Project) ReliesOn(app, other string) bool {
+	found := []string{app}
+	for i := 0; i < len(found); i++ {
+		if next := p.App(found[i]); next != nil {
+			isKnown := func(name string) bool { return slices.Contains(found, name) }
+			found = append(found, slices.DeleteFunc(p.Uses(next), isKnown)...)
+		}
+	}
+	return slices.Contains(found, other)
+}
+
 // hosts returns the canonical form of all that looks like the name of a host in the app's variables and files.
 func (a *App) hosts() map[string]bool {
 	values := a.staticEnvironment()

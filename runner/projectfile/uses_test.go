@@ -22,3 +22,16 @@ func TestUsesFindsDependenciesAndHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAppReliesOnWhatItsBackendsUse(t *testing.T) {
+	p := &Project{Apps: []*App{
+		{Name: "gate", Dependencies: []Dependency{{App: "login"}}},
+		{Name: "login", Env: map[string]string{"DB_HOST": "db", "CALLBACK": "http://gate:80"}},
+		{Name: "db"},
+		{Name: "notes"},
+	}}
+	if !p.ReliesOn("gate", "db") || p.ReliesOn("db", "gate") || p.ReliesOn("gate", "notes") {
+		t.Errorf("gate needs db: %t, db needs gate: %t, gate needs notes: %t",
+			p.ReliesOn("gate", "db"), p.ReliesOn("db", "gate"), p.ReliesOn("gate", "notes"))
+	}
+}
