@@ -25,30 +25,30 @@ const urlGrace = 8 * time.Second
 
 // urlWaiter finds out whether a deployment that is not ready may wait for a URL of its own workspace.
 type urlWaiter struct {
-	deployment
+	d       deployment
 	askedAt time.Time
 }
 
 // excuse reports whether the update goes on without the deployment. It never does without a new version, which must
 // prove itself before the commit.
 func (w *urlWaiter) excuse(ctx context.Context, v vitals) bool {
-	u := w.attempt.update
-	if u == nil || u.hasMade(w.row) {
+	u := w.d.attempt.update
+	if u == nil || u.hasMade(w.d.row) {
 		return false
 	}
-	grace := cmp.Or(w.config.urlGrace, urlGrace)
-	isDue := time.Since(u.startOf(w.row)) >= grace && time.Since(w.askedAt) >= grace/4
-	if !isDue || u.excuses(w.row) {
-		return u.excuses(w.row)
+	grace := cmp.Or(w.d.config.urlGrace, urlGrace)
+	isDue := time.Since(u.startOf(w.d.row)) >= grace && time.Since(w.askedAt) >= grace/4
+	if !isDue || u.excuses(w.d.row) {
+		return u.excuses(w.d.row)
 	}
 	w.askedAt = time.Now()
 	awaited := w.findAwaited(ctx, v)
 	if awaited == "" {
 		return false
 	}
-	if _, isKnown := u.excused.LoadOrStore(w.row.GetId(), true); !isKnown {
-		w.Printf("%s is not ready, and seems to wait for %s, which answers only after the hold: it is checked then\n",
-			w.row.GetApp().GetApp(), awaited)
+	if _, isKnown := u.excused.LoadOrStore(w.d.row.GetId(), true); !isKnown {
+		w.d.Printf("%s is not ready, and seems to wait for %s, which answers only after the hold: it is checked then\n",
+			w.d.row.GetApp().GetApp(), awaited)
 	}
 	return true
 }
@@ -57,7 +57,7 @@ func (w *urlWaiter) excuse(ctx context.Context, v vitals) bool {
 // that the deployment uses, if that app is excused, or if it has a URL and the update cannot have broken the deployment.
 // Otherwise it returns "", also after an error, because the question is repeated.
 func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
-	status, err := w.deployments.Status(ctx, &deploymentpb.StatusRequest{App: w.AppRef("")})
+	status, err := w.d.deployments.Status(ctx, &deploymentpb.StatusRequest{App: w.d.AppRef("")})
 	if err != nil {
 		return ""
 	}
@@ -66,15 +66,15 @@ func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
 		texts = app.Texts()
 	}
 	for _, i := range v.instances[:min(len(v.instances), failedShown)] {
-		texts = append(texts, lastOutput(ctx, w.operation, i, lastLines))
+		texts = append(texts, lastOutput(ctx, w.d.operation, i, lastLines))
 	}
-	isUnaffected := !w.Spec.RollsBackData() && w.attempt.update.leavesAlone(w.row, status.GetApps())
+	isUnaffected := !w.d.Spec.RollsBackData() && w.d.attempt.update.leavesAlone(w.d.row, status.GetApps())
 	for _, other := range status.GetApps() {
-		if other.GetApp().GetApp() == w.row.GetApp().GetApp() {
+		if other.GetApp().GetApp() == w.d.row.GetApp().GetApp() {
 			continue
 		}
-		mayBeAwaited := w.attempt.update.excuses(other.GetReleased()) || (isUnaffected && len(other.GetUrls()) > 0)
-		if uses(w.row, other.GetReleased()) && mayBeAwaited {
+		mayBeAwaited := w.d.attempt.update.excuses(other.GetReleased()) || (isUnaffected && len(other.GetUrls()) > 0)
+		if uses(w.d.row, other.GetReleased()) && mayBeAwaited {
 			return other.GetApp().GetApp()
 		}
 		for _, address := range other.GetUrls() {
@@ -114,21 +114,23 @@ func (u *atomicUpdate) leavesAlone(d *deploymentpb.Deployment, apps []*deploymen
 			return false
 		}
 	}
-	isRelated := func(changed string) bool { return u.project.ReliesOn(name, changed) || u.project.ReliesOn(changed, name) }
+	isRelated := func(changed string) bool {
+		return u.project.ReliesOn(name, changed) || u.project.ReliesOn(changed, name)
+	}
 	return !slices.ContainsFunc(u.changing, isRelated)
 }
 
 // settings returns the deployment's app as the job's project or its recipe has it, or nil.
 func (w *urlWaiter) settings(ctx context.Context) *projectfile.App {
-	name := w.row.GetApp().GetApp()
-	if project := w.attempt.update.project; project != nil && project.App(name) != nil {
+	name := w.d.row.GetApp().GetApp()
+	if project := w.d.attempt.update.project; project != nil && project.App(name) != nil {
 		return project.App(name)
 	}
-	opened, err := data.OpenRecipe(ctx, w.Job, &recipepb.Recipe{Id: w.row.GetId(), App: w.row.GetApp()})
+	opened, err := data.OpenRecipe(ctx, w.d.Job, &recipepb.Recipe{Id: w.d.row.GetId(), App: w.d.row.GetApp()})
 	if err != nil {
 		return nil // Not every job may open recipes.
 	}
-	return recipe.Project([]recipe.Opened{opened}, w.Spec.GetWorkspace(), "").App(name)
+	return recipe.Project([]recipe.Opened{opened}, w.d.Spec.GetWorkspace(), "").App(name)
 }
 
 // namesHost reports whether a text has a host, but not as a part of a longer name or of a mail address.

@@ -108,7 +108,7 @@ func (u *atomicUpdate) expectedReady(list []*deploymentpb.Deployment) []*deploym
 // awaitRunning waits until deployments that have been started are ready, or are found to wait for the hold.
 func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
 	for _, d := range o.attempt.update.expectedReady(list) {
-		waiter := &urlWaiter{deployment: o.deployment(d)}
+		waiter := &urlWaiter{d: o.deployment(d)}
 		isReady := func() bool {
 			v, err := readVitals(ctx, o, d.GetId())
 			return err == nil && (v.isReady || waiter.excuse(ctx, v))

@@ -25,7 +25,7 @@ func TestUsesFindsDependenciesAndHosts(t *testing.T) {
 
 func TestAnAppReliesOnWhatItsBackendsUse(t *testing.T) {
 	p := &Project{Apps: []*App{
-		{Name: "gate", Dependencies: []Dependency{{App: "login"}}},
+		{Name: "gate", Env: map[string]string{"ISSUER": "http://login/"}},
 		{Name: "login", Env: map[string]string{"DB_HOST": "db", "CALLBACK": "http://gate:80"}},
 		{Name: "db"},
 		{Name: "notes"},
