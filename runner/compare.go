@@ -152,7 +152,7 @@ func (c *appCheck) turnTo(ctx context.Context, d deployment) {
 		c.clock.earlier = time.Since(d.row.GetCreatedAt().AsTime())
 	}
 	if d.attempt.update != nil && len(c.paths) > 0 {
-		c.namedHost = (&urlWaiter{deployment: d}).findAwaited(ctx, vitals{})
+		c.namedHost = (&urlWaiter{d: d}).findAwaited(ctx, vitals{})
 	}
 	if c.hasPassed {
 		c.image, _ = imageCheckOf(ctx, d)

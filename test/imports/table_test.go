@@ -234,6 +234,7 @@ func manyMethods() map[string]string {
 		"test/hosts.Lab":                "all that a test does with its machines, its laptop and its stranger",
 		"rpc/machine.handlers":          "a method for each call about machines; each subject has its own file",
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
+		"rpc/deployment.Service":        "a method for each call about builds, deployments, releases and instances",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",
 		"rpc/session/instance.Registry": "one mutex guards all that a node knows of its instances; each job has its own file",
 		"runner/databases.target":       "the steps that all jobs take on one database; each kind of job has its own file",
