@@ -17,8 +17,8 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/internal/backup"
 	"waypoint/internal/access"
+	"waypoint/internal/backup"
 	"waypoint/internal/shorten"
 )
 

@@ -77,7 +77,9 @@ func TestTheFileSurvivesMailsAndEditors(t *testing.T) {
 		text := wrap(rapid.IntRange(25, 76).Draw(r, "width"), plain)
 		for _, change := range []func(string) string{
 			func(s string) string { return strings.ReplaceAll(s, ",\n", "\n") },
-			func(s string) string { return regexp.MustCompile(`(?m)^"(\w+)":`).ReplaceAllString(s, "\u201c$1\u201d:") },
+			func(s string) string {
+				return regexp.MustCompile(`(?m)^"(\w+)":`).ReplaceAllString(s, "\u201c$1\u201d:")
+			},
 			func(s string) string { return strings.ReplaceAll(s, "\n", "\n\u00a0\u200b ") },
 			func(s string) string { return strings.ReplaceAll(s, "AGE-SECRET", "AGE\u2011SECRET") },
 			func(s string) string { return "Hello,\n> " + strings.ReplaceAll(s, "\n", "\n> > ") + "\nRegards" },
