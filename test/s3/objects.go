@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"io/fs"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"testing"
 
@@ -15,11 +16,14 @@ import (
 
 // This file changes the bucket through the API, so it works with SeaweedFS too.
 
-// client returns a client for the whole bucket.
+// client returns a client for the whole bucket. It has a listener of its own, which no fault affects, because the store's
+// may be in another network namespace.
 func (s *Store) client(t testing.TB) *bucket.Client {
+	server := httptest.NewServer(s.handler)
+	t.Cleanup(server.Close)
 	identity, err := bucket.NewIdentity()
 	must.NoError(t, err)
-	store := &backuppb.Store{Endpoint: s.Endpoint, Ca: s.CA, Region: Region, Bucket: Bucket}
+	store := &backuppb.Store{Endpoint: server.URL, Region: Region, Bucket: Bucket}
 	c, err := bucket.New(store, &bucketpb.Secrets{AccessKeyId: AccessKeyID, SecretAccessKey: SecretAccessKey, Identity: identity}, "")
 	must.NoError(t, err)
 	return c

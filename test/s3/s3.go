@@ -38,6 +38,7 @@ type Store struct {
 	// Backend has the objects, for tests that look at them or damage them. It is nil for SeaweedFS: use StartInMemory.
 	Backend *s3mem.Backend
 
+	handler     http.Handler // without faults
 	server      *http.Server
 	interceptor atomic.Pointer[Interceptor]
 	flaky       flakiness
@@ -92,6 +93,7 @@ func serve(t testing.TB, listener net.Listener, handler http.Handler) *Store {
 	must.NoError(t, err)
 	ca := testcert.NewCA(t)
 	s := &Store{Endpoint: "https://" + listener.Addr().String(), CA: ca.PEM(), reachable: true, conns: map[net.Conn]bool{}}
+	s.handler = handler
 	s.server = &http.Server{Handler: inRegion(s.intercepted(s.flaky.before(handler))), ConnState: s.track, ErrorLog: log.New(io.Discard, "", 0)}
 	var serving sync.WaitGroup
 	config := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, host)}}
