@@ -187,7 +187,7 @@ func (t *Tunnels) dialApp(ctx context.Context, order *entrypointpb.Connect) (*ne
 		return loopback.DialAsStranger(ctx, port)
 	}
 	conn, err := loopback.Dial(ctx, port)
-	if err != nil && t.options.OwnAddress {
+	if err != nil && (t.options.OwnAddress || !isVisitor) {
 		return loopback.DialOwnAddress(ctx, port)
 	}
 	return conn, err

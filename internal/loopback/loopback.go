@@ -33,12 +33,23 @@ func Dial(ctx context.Context, port uint32) (*net.TCPConn, error) {
 	return nil, err
 }
 
-// DialAsStranger connects to a port of 127.0.0.1, from an address of this network namespace that is not a loopback
-// address. So the connection does not get the rights that many programs give to local clients. If there is no such
-// address, it connects from 127.0.0.2.
+// DialAsStranger connects to a port of 127.0.0.1, or else of another address of this network namespace. The connection
+// does not get the rights that many programs give to local clients.
 func DialAsStranger(ctx context.Context, port uint32) (*net.TCPConn, error) {
-	source := net.IPv4(127, 0, 0, 2)
 	own := ownAddresses()
+	conn, err := dialLocalhostFrom(ctx, own, port)
+	if err == nil {
+		return conn, nil
+	}
+	if conn := dialAny(ctx, own, port); conn != nil {
+		return conn, nil
+	}
+	return nil, err
+}
+
+// dialLocalhostFrom connects to a port of 127.0.0.1 from one of the addresses, or from 127.0.0.2 if none is of IPv4.
+func dialLocalhostFrom(ctx context.Context, own []net.IP, port uint32) (*net.TCPConn, error) {
+	source := net.IPv4(127, 0, 0, 2)
 	if i := slices.IndexFunc(own, func(ip net.IP) bool { return ip.To4() != nil }); i >= 0 {
 		source = own[i]
 	}
@@ -66,12 +77,21 @@ func DialOwnAddress(ctx context.Context, port uint32) (*net.TCPConn, error) {
 }
 
 func dialFromOwnAddress(ctx context.Context, port uint32) (*net.TCPConn, error) {
-	for _, ip := range ownAddresses() {
+	own := ownAddresses()
+	if conn := dialAny(ctx, own, port); conn != nil {
+		return conn, nil
+	}
+	return dialLocalhostFrom(ctx, own, port)
+}
+
+// dialAny connects to a port at the first of the addresses where it is open. It returns nil if there is none.
+func dialAny(ctx context.Context, addresses []net.IP, port uint32) *net.TCPConn {
+	for _, ip := range addresses {
 		if conn, err := dial(ctx, nil, ip, port); err == nil {
-			return conn, nil
+			return conn
 		}
 	}
-	return DialAsStranger(ctx, port)
+	return nil
 }
 
 // ownAddresses returns the addresses of this network namespace, without loopback and link-local ones. It returns none
