@@ -54,7 +54,10 @@ func grantFiles() error {
 	if uid < 0 {
 		return errors.New("cannot read the user of process 1")
 	}
-	err := os.Chown(hosts.Path, uid, -1)
+	hostsFile, err := os.Open(hosts.Path)
+	if err == nil {
+		err = errors.Join(files.HandOver(hostsFile, uid), hostsFile.Close())
+	}
 	for _, path := range grantedPaths(os.Getenv(EnvGrantedFiles)) {
 		err = errors.Join(err, files.Grant(path, uid))
 	}

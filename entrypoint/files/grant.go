@@ -35,7 +35,17 @@ func Grant(path string, uid int) error {
 		return err
 	}
 	defer file.Close()
-	return file.Chown(uid, -1)
+	return HandOver(file, uid)
+}
+
+// HandOver makes a user the owner of a file or a directory. In a container without the capability CHOWN, it opens the
+// file to all users instead. Only root and that user can run there.
+func HandOver(file *os.File, uid int) error {
+	err := file.Chown(uid, -1)
+	if errors.Is(err, fs.ErrPermission) {
+		return file.Chmod(fs.ModePerm)
+	}
+	return err
 }
 
 // GrantDir is like Grant, for a directory.
@@ -48,7 +58,12 @@ func GrantDir(path string, uid int) error {
 		return err
 	}
 	defer dir.close()
-	return unix.Fchownat(dir.fd, ".", uid, -1, 0)
+	opened, err := dir.open(".", unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer opened.Close()
+	return HandOver(opened, uid)
 }
 
 // isPrivate reports whether only root can put anything into a directory or, if it is missing, into its nearest parent.
@@ -91,18 +106,19 @@ func (s *Set) overwriteGranted(path string, data []byte, mode fs.FileMode, denie
 	}
 }
 
-// overwrite writes a file of this user in place.
+// overwrite writes a file in place that has been handed over to this user.
 func (s *Set) overwrite(path string, data []byte, mode fs.FileMode) error {
-	// Only the owner can do this. The mode of the last write may not permit the next one.
-	if err := os.Chmod(path, defaultMode|mode); err != nil {
-		return err
-	}
+	// The mode of the last write may not permit the next one. Only the owner can change it.
+	_ = os.Chmod(path, defaultMode|mode)
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	_, err = s.write(file, data) // The file is cut afterward, so that readers never find it empty.
-	return errors.Join(err, file.Truncate(int64(len(data))), file.Chmod(mode), file.Close())
+	if modeErr := file.Chmod(mode); !errors.Is(modeErr, fs.ErrPermission) {
+		err = errors.Join(err, modeErr)
+	}
+	return errors.Join(err, file.Truncate(int64(len(data))), file.Close())
 }
 
 // openRegular opens a regular file for reading, with further flags.

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"os"
 	"runtime"
 	"syscall"
@@ -61,5 +62,28 @@ func TestNothingIsGrantedWhereTheUserHasASay(t *testing.T) {
 	}
 	if _, err := os.Stat(p.at("app/new")); err == nil {
 		t.Error("root has made a directory that the user could have made")
+	}
+}
+
+func TestFileIsGrantedWithoutTheCapabilityToChangeOwners(t *testing.T) {
+	p := newPlace(t)
+	must.NoError(t, os.Chmod(p.dir, 0o755))
+	path := p.at("system/app.conf")
+	granted := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread() // The thread ends with the goroutine.
+		var none [2]unix.CapUserData
+		err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
+		granted <- errors.Join(err, Grant(path, nobody), GrantDir(p.at("system/kept"), nobody))
+	}()
+	must.NoError(t, <-granted)
+
+	for _, path := range []string{path, p.at("system/kept/copy")} {
+		set := NewSet((*os.File).Write)
+		set.ExpectGrants([]string{path}, time.Now())
+		failures := <-updateAsNobody(set, &entrypointpb.ConfigFile{Path: path, Mode: 0o444, Content: "hello"})
+		if len(failures) > 0 || !hasContent(path, "hello") {
+			t.Errorf("%s is not written: %v", path, failures)
+		}
 	}
 }
