@@ -239,7 +239,7 @@ func (s *Service) GivenUp(tasks []swarm.Task) bool {
 		case swarm.TaskStateRunning, swarm.TaskStateReady:
 			wanted++
 		case swarm.TaskStateShutdown:
-			abandoned = abandoned || !willRestart(&t)
+			abandoned = abandoned || !willRestart(&t) || limitsRestarts(&t)
 		}
 	}
 	return abandoned && wanted < s.Replicas()

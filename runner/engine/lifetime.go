@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
@@ -15,6 +16,8 @@ const (
 	LabelLifetime = "waypoint.lifetime"
 	// LabelOnFailure is "true" on a container whose restart policy is "on-failure" while it is not stopped.
 	LabelOnFailure = "waypoint.on-failure"
+	// LabelMaxRestarts has the limit of that policy, if there is one.
+	LabelMaxRestarts = "waypoint.max-restarts"
 )
 
 // IsOver reports whether no instance of the service is to be started again, because it is a task or because all its
@@ -43,7 +46,7 @@ func (e *Engine) disableRestarts(ctx context.Context, c container.Summary) {
 		return
 	}
 	// Older releases of Podman cannot change the policy, which must not keep the container from being stopped.
-	_ = e.setRestartPolicy(ctx, c.ID, container.RestartPolicyDisabled)
+	_ = e.setRestartPolicy(ctx, c.ID, container.RestartPolicy{Name: container.RestartPolicyDisabled})
 }
 
 // enableRestarts undoes disableRestarts.
@@ -55,11 +58,12 @@ func (e *Engine) enableRestarts(ctx context.Context, c container.Summary) error 
 	if err != nil || found.Container.HostConfig.RestartPolicy.IsOnFailure() {
 		return err
 	}
-	return e.setRestartPolicy(ctx, c.ID, container.RestartPolicyOnFailure)
+	policy := container.RestartPolicy{Name: container.RestartPolicyOnFailure}
+	policy.MaximumRetryCount, _ = strconv.Atoi(c.Labels[LabelMaxRestarts])
+	return e.setRestartPolicy(ctx, c.ID, policy)
 }
 
-func (e *Engine) setRestartPolicy(ctx context.Context, id string, name container.RestartPolicyMode) error {
-	options := client.ContainerUpdateOptions{RestartPolicy: &container.RestartPolicy{Name: name}}
-	_, err := e.ContainerUpdate(ctx, id, options)
+func (e *Engine) setRestartPolicy(ctx context.Context, id string, policy container.RestartPolicy) error {
+	_, err := e.ContainerUpdate(ctx, id, client.ContainerUpdateOptions{RestartPolicy: &policy})
 	return err
 }

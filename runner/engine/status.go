@@ -114,7 +114,7 @@ func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus
 		return completed("ended " + DescribeTaskEnd(last)), last.ID
 	case len(ended) >= maxExits:
 		return keepsExiting(len(ended), ", the last time "+DescribeTaskEnd(last)), last.ID
-	case !willRestart(last):
+	case !willRestart(last), limitsRestarts(last) && !slices.ContainsFunc(tasks, TaskStays):
 		return failed("ended " + DescribeTaskEnd(last)), last.ID
 	}
 	return starting("ended " + DescribeTaskEnd(last)), ""
@@ -148,6 +148,12 @@ func willRestart(t *swarm.Task) bool {
 		return true
 	}
 	return policy.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State != swarm.TaskStateComplete
+}
+
+// limitsRestarts reports whether the swarm stops to replace the tasks of a slot after some attempts.
+func limitsRestarts(t *swarm.Task) bool {
+	policy := t.Spec.RestartPolicy
+	return policy != nil && policy.MaxAttempts != nil && *policy.MaxAttempts > 0
 }
 
 // DescribeTaskEnd describes how a task has ended.

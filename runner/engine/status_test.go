@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/runner/plugin"
 )
@@ -26,5 +27,19 @@ func TestAContainerThatRunsAgainHasNoExitCode(t *testing.T) {
 		if got := ContainerStatus(container.InspectResponse{RestartCount: maxExits, State: state}, now); got != test.want {
 			t.Errorf("%s for %s: %+v, want %+v", test.status, test.age, got, test.want)
 		}
+	}
+}
+
+func TestAnInstanceHasFailedWhenItsRestartsAreUsedUp(t *testing.T) {
+	policy := &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure, MaxAttempts: new(uint64(1))}
+	task := func(desired, state swarm.TaskState) swarm.Task {
+		return swarm.Task{DesiredState: desired, Status: swarm.TaskStatus{State: state}, Spec: swarm.TaskSpec{RestartPolicy: policy}}
+	}
+	ended, waiting := task(swarm.TaskStateShutdown, swarm.TaskStateFailed), task(swarm.TaskStateReady, swarm.TaskStateReady)
+	if status, _ := SlotStatus([]swarm.Task{ended, waiting}, time.Now()); status.State != plugin.InstanceStarting {
+		t.Errorf("before the last attempt, the status is %+v", status)
+	}
+	if status, _ := SlotStatus([]swarm.Task{ended, ended}, time.Now()); status.State != plugin.InstanceFailed {
+		t.Errorf("after the last attempt, the status is %+v", status)
 	}
 }

@@ -58,6 +58,8 @@ type Body struct {
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
 	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
 	Restart string `hcl:"restart,optional"`
+	// MaxRestarts limits how often `"on-failure"` starts an instance again. By default, there is no limit.
+	MaxRestarts int `hcl:"max_restarts,optional"`
 	// User is the user that runs the app in the container. The default is the user of the image.
 	User string `hcl:"user,optional"`
 	// ReadOnly makes the root file system of the containers read-only. The default is false.
@@ -148,6 +150,9 @@ func (b *Body) check(app plugin.App) error {
 		return errs.New(errs.Invalid,
 			`use "docker": restart must be "always", "on-failure" or "never", not %q`, b.Restart)
 	}
+	if b.MaxRestarts < 0 || (b.MaxRestarts > 0 && b.Restart != "on-failure") {
+		return errs.New(errs.Invalid, `use "docker": max_restarts must be positive, and needs restart = "on-failure"`)
+	}
 	if b.NoPort && b.ServicePort != 0 {
 		return errs.New(errs.Invalid,
 			`use "docker": no_port is for apps without a port: remove it, or the port %d`, b.ServicePort)
@@ -184,7 +189,7 @@ func (b *Body) applyPlan(data *deploymentData) {
 func (l *launch) restartPolicy() container.RestartPolicy {
 	switch l.restart {
 	case "on-failure":
-		return container.RestartPolicy{Name: container.RestartPolicyOnFailure}
+		return container.RestartPolicy{Name: container.RestartPolicyOnFailure, MaximumRetryCount: l.maxRestarts}
 	case "never":
 		return container.RestartPolicy{Name: container.RestartPolicyDisabled}
 	}

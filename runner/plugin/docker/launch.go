@@ -32,6 +32,7 @@ type launch struct {
 	env                 []string
 	labels              map[string]string
 	restart             string // the restart policy, as in Body.Restart
+	maxRestarts         int    // as in Body.MaxRestarts
 	addEntrypoint       bool   // the instances start Waypoint's entrypoint, and their image lacks it
 	otherPorts          []int  // the ports on which the app may listen instead of PORT
 

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"maps"
+	"strconv"
 
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
@@ -17,6 +18,9 @@ func (l *launch) setLifetime(lifetime plugin.Lifetime, body *Body, variables map
 	}
 	if l.restart == "on-failure" {
 		l.labels[engine.LabelOnFailure] = "true"
+	}
+	if l.maxRestarts = body.MaxRestarts; l.maxRestarts > 0 {
+		l.labels[engine.LabelMaxRestarts] = strconv.Itoa(l.maxRestarts)
 	}
 	return err
 }

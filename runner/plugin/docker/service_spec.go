@@ -51,8 +51,10 @@ func newServiceSpec(
 			Resources: &swarm.ResourceRequirements{
 				Limits: &swarm.Limit{NanoCPUs: limits.NanoCPUs, MemoryBytes: limits.Memory},
 			},
-			RestartPolicy: &swarm.RestartPolicy{Condition: l.restartCondition(), Delay: &restartDelay},
-			Placement:     placement,
+			RestartPolicy: &swarm.RestartPolicy{
+				Condition: l.restartCondition(), Delay: &restartDelay, MaxAttempts: l.maxAttempts(),
+			},
+			Placement: placement,
 		},
 	}
 	if logs := engine.LogLimits(settings); logs.Type != "" {
@@ -118,4 +120,12 @@ func (l *launch) restartCondition() swarm.RestartPolicyCondition {
 		return swarm.RestartPolicyConditionNone
 	}
 	return swarm.RestartPolicyConditionAny
+}
+
+// maxAttempts returns the limit of restarts for a service, or nil if there is none.
+func (l *launch) maxAttempts() *uint64 {
+	if l.maxRestarts == 0 {
+		return nil
+	}
+	return new(uint64(l.maxRestarts))
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -101,6 +103,21 @@ func (s *service) restart() string {
 		return "on-failure"
 	}
 	return ""
+}
+
+// maxRestarts returns the limit of the policy "on-failure" as an expression, or "" if there is none. A server gets none,
+// because it must come back after each crash and after each loss of its machine.
+func (s *service) maxRestarts(hasURL bool) string {
+	_, text, _ := strings.Cut(s.config.Restart, ":")
+	limit, _ := strconv.Atoi(text)
+	if d := s.config.Deploy; d != nil && d.RestartPolicy != nil && d.RestartPolicy.MaxAttempts != nil {
+		limit = int(min(*d.RestartPolicy.MaxAttempts, math.MaxInt32))
+	}
+	isServer := len(s.config.Ports)+len(s.config.Expose) > 0 || !s.mayExit(hasURL)
+	if limit <= 0 || s.restartPolicy() != "on-failure" || isServer {
+		return ""
+	}
+	return strconv.Itoa(limit)
 }
 
 // mayExit reports whether the service has done its work if it exits with code 0. That is never so for what is known to

@@ -49,3 +49,16 @@ services:
 		})
 	})
 }
+
+func TestOnlyServicesThatEndHaveALimitOfRestarts(t *testing.T) {
+	bothWays(t, files{"compose.yaml": `services:
+  seed: { image: shop, restart: "on-failure:1" }
+  mail: { image: shop, deploy: { restart_policy: { condition: on-failure, max_attempts: 2 } } }
+  web: { image: shop, restart: "on-failure:3", ports: ["80:80"] }
+  db: { image: postgres, restart: "on-failure:3" }
+`}, nil, func(t *testing.T, p *projectfile.Project) {
+		for app, want := range map[string]int{"seed": 1, "mail": 2, "web": 0, "db": 0} {
+			equal(t, app, deployed(t, p, app).MaxRestarts, want)
+		}
+	})
+}

@@ -150,6 +150,7 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 	}
 	w.flag("read_only", c.ReadOnly)
 	w.text("restart", s.restart())
+	w.set("max_restarts", s.maxRestarts(port != nil))
 	storage.writeMounts(w)
 	w.set("networks", list(s.externalNetworks(), quote))
 	if len(storage.files) > 0 {

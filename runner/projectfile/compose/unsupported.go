@@ -22,7 +22,8 @@ const (
 		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
 		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets " +
 		"deploy.replicas deploy.resources deploy.restart_policy " +
-		"deploy.resources.limits deploy.resources.reservations deploy.restart_policy.condition"
+		"deploy.resources.limits deploy.resources.reservations " +
+		"deploy.restart_policy.condition deploy.restart_policy.max_attempts"
 	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open " +
 		"domainname userns_mode pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
 		"memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
@@ -30,7 +31,7 @@ const (
 		"build.shm_size build.ulimits build.isolation " +
 		"deploy.labels deploy.update_config deploy.rollback_config deploy.endpoint_mode " +
 		"deploy.resources.reservations.cpus " +
-		"deploy.restart_policy.delay deploy.restart_policy.max_attempts deploy.restart_policy.window"
+		"deploy.restart_policy.delay deploy.restart_policy.window"
 )
 
 // remedy says what to do about an attribute that is refused.
