@@ -102,3 +102,39 @@ func TestStringsAreReadAsByDokploy(t *testing.T) {
 		}
 	})
 }
+
+func TestNamesOfContainersMayBeGenerated(t *testing.T) {
+	project, _ := fromTemplate(t, files{
+		"docker-compose.yml": `name: shop
+services:
+  web: {image: x, container_name: "${APP_NAME}-front", environment: {DB: "${PREFIX}-db"}}
+  db: {image: x, container_name: "${PREFIX}-db"}`,
+		"template.toml": "[variables]\nprefix = '${APP_NAME}-${hash:6}'\n[config.env]\nPREFIX = '${prefix}'",
+	}, map[string]string{compose.EnvName: "shop"})
+	web := deployed(t, project, "web")
+	equal(t, "the names of web", web.Container.Aliases, []string{"shop-front"})
+	equal(t, "the names of db", deployed(t, project, "db").Container.Aliases, []string{web.StaticEnvironment["DB"]})
+	equal(t, "the address", web.StaticEnvironment["DB"], "shop-<prefix: hex of length 6>-db")
+}
+
+func TestAdminPortsOfTemplatesStayPrivate(t *testing.T) {
+	project, said := fromTemplate(t, files{
+		"docker-compose.yml": "services:\n  ipfs: {image: 'ipfs/kubo:latest', ports: ['4001:4001', '5001:5001']}",
+		"template.toml": `[[config.domains]]
+serviceName = "ipfs"
+port = 5001
+host = "api-${domain}"
+[[config.domains]]
+serviceName = "ipfs"
+port = 8080
+host = "${domain}"`,
+	}, nil)
+	app := project.App("ipfs")
+	equal(t, "the port of the URL", app.Service.GetPort(), uint32(8080))
+	equal(t, "further URLs", len(app.Service.GetExtraPorts()), 0)
+	for _, want := range []string{"port 5001 gets no URL", "port 5001 is not published"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("the warnings lack %q:\n%s", want, said)
+		}
+	}
+}

@@ -174,6 +174,10 @@ func (d *dokploy) addRoutes(domains []dokployDomain, services map[string]documen
 
 // defineVariables defines the variables that Dokploy would write to .env.
 func (d *dokploy) defineVariables(uses map[string]use) {
+	_, isDefined := d.values.environment[dokployAppName]
+	if !isDefined && uses[dokployAppName].withoutDefault && d.options.followsCatalog() {
+		d.values.environment[dokployAppName] = "${" + dokployAppName + "}"
+	}
 	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(d.values.environment)) {
 		known := d.vars.byName[name]

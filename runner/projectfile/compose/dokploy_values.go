@@ -14,6 +14,9 @@ import (
 
 var dokployReference = regexp.MustCompile(`\$\{([^}]+)\}`)
 
+// dokployAppName is the variable in which Dokploy has the name of the project.
+const dokployAppName = "APP_NAME"
+
 // dokployHelper matches the names of Dokploy's helpers.
 var dokployHelper = regexp.MustCompile(
 	`^(domain|base64|password|hash|uuid|timestamp(m?s)?|randomPort|jwt|username|email)$`)
@@ -175,6 +178,8 @@ func (v *dokployValues) helper(call, owner string) (string, bool) {
 	switch {
 	case call == "domain":
 		return cmp.Or(v.mainHost, "localhost"), true
+	case call == dokployAppName && v.prefersHelpers:
+		return v.vars.get(EnvName), true
 	case call == "uuid":
 		return generate("uuid", 0), true
 	case call == "username":

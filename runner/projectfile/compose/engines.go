@@ -14,9 +14,9 @@ import (
 // This file reads what the official images of PostgreSQL and Redis make of a service's tag, environment and command.
 // Errors are clauses that say why the service cannot become a database block.
 
-// These versions stand for tags without a number, such as "latest". They are the newest that are tested with failover.
+// These versions stand for tags without a number, such as "latest". An older one could not open the service's data.
 const (
-	newestPostgres = "17"
+	newestPostgres = "18"
 	newestRedis    = "8"
 )
 

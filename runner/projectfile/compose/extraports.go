@@ -63,7 +63,7 @@ func (s *service) listedExtraPorts() (ports []uint32, isListed bool) {
 // portsForURLs returns the ports for which a template has a domain, and those that are published as HTTP.
 func (s *service) portsForURLs(main *types.ServicePortConfig) (ports []uint32) {
 	for _, r := range s.dialect.routes[s.config.Name] {
-		if r.port != 0 && r.obstacle == "" && !isOtherProtocol(r.port) {
+		if r.port != 0 && r.obstacle == "" && !isOtherProtocol(r.port) && !s.keepsAdminPort(r.port) {
 			ports = append(ports, r.port)
 		}
 	}

@@ -82,7 +82,7 @@ func (s *service) writeNames(w *writer) {
 		return
 	}
 	w.text("hostname", c.Hostname)
-	w.set("aliases", list(s.aliases(), quote))
+	w.set("aliases", list(s.aliases(), s.vars.nameExpression))
 	segments, internal := s.segments()
 	w.set("segments", list(segments, quote))
 	w.set("internal_segments", list(internal, quote))

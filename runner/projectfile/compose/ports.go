@@ -124,6 +124,8 @@ func (s *service) whyPrivate(r portRun) string {
 		return fmt.Sprintf(`it has no number on the host: write "%d:%d" to publish it`, r.target, r.target)
 	case s.portBlocks+int(r.count) > maxPorts:
 		return fmt.Sprintf("Compose files can publish at most %d ports", maxPorts)
+	case !r.isDeclared && s.keepsAdminPort(r.target):
+		return adminPortReason
 	case !r.isDeclared && (isDebugger(r.target) || (s.isDatabase() && s.hasOtherThanDatabases())):
 		// Files for development publish these for tools on the same machine, mostly with a weak password or none.
 		return `it belongs to a database or a debugger: name its "app_protocol" to publish it`

@@ -34,6 +34,34 @@ func isDebugger(port uint32) bool {
 	return slices.Contains([]uint32{2345, 5005, 5858, 9003, 9229, 9230, 35729}, port)
 }
 
+// adminPortReason says why a port of adminPorts stays private.
+const adminPortReason = "anybody could manage the service there"
+
+// adminPorts has the ports at which programs let anybody manage them, by the last part of the names of their images.
+var adminPorts = map[string][]uint32{
+	"kubo go-ipfs":               {5001},
+	"ipfs-cluster":               {9094, 9095},
+	"caddy caddy-docker-proxy":   {2019},
+	"docker docker-socket-proxy": {2375},
+	"kong kong-gateway":          {8001, 8002, 8444, 8445},
+	"hydra":                      {4445},
+	"kratos":                     {4434},
+	"envoy":                      {9901},
+}
+
+// keepsAdminPort reports whether a port of a new template manages the service without a login, and so stays private.
+func (s *service) keepsAdminPort(port uint32) bool {
+	if !s.isNewTemplate() {
+		return false
+	}
+	for images, ports := range adminPorts {
+		if s.isImage(images) && slices.Contains(ports, port) {
+			return true
+		}
+	}
+	return false
+}
+
 // isNoWebsite reports whether a port may speak HTTP, but usually does so over TLS or only for other programs.
 func isNoWebsite(port uint32) bool {
 	return isDebugger(port) || slices.Contains([]uint32{443, 2379, 2380, 5984, 8443, 9093, 9200, 9443, 50051}, port)
@@ -64,6 +92,8 @@ func (s *service) likeliestHTTP(ports []types.ServicePortConfig) (best *types.Se
 		case port.AppProtocol == "http":
 			rank = declaredHTTP
 		case port.AppProtocol != "" || isDatabase || isOtherProtocol(port.Target) || isNoWebsite(port.Target):
+			rank = notHTTP
+		case s.keepsAdminPort(port.Target):
 			rank = notHTTP
 		case slices.Contains([]uint32{80, 3000, 8000, 8080}, port.Target):
 			rank = commonlyHTTP

@@ -61,8 +61,20 @@ func (v *variables) later(name string, from supply) *variable {
 	if from.urlOf != "" {
 		value = "http://" + value
 	}
-	v.standIns = append(v.standIns, name)
-	return &variable{name: name, value: value, set: true, supply: &from}
+	found := &variable{name: name, value: value, set: true, supply: &from}
+	v.standIns = append(v.standIns, found)
+	return found
+}
+
+// nameExpression returns the expression for the name of a host, in which stand-ins have replaced the references.
+func (v *variables) nameExpression(name string) string {
+	return v.expression(standInNumber.ReplaceAllStringFunc(name, func(match string) string {
+		i := slices.IndexFunc(v.standIns, func(found *variable) bool { return found.value == match })
+		if i < 0 {
+			return match
+		}
+		return v.textOf(v.standIns[i])
+	}))
 }
 
 // hostOf returns the variable for the host of a service's port. Its supply has the variable for the URL.
@@ -178,7 +190,7 @@ func (t *translator) checkStandIns(w *writer) {
 			continue
 		}
 		if n, err := strconv.Atoi(found[1]); err == nil && n < len(t.vars.standIns) {
-			t.refuseAt("", w.origins[i], "the value of "+t.vars.standIns[n]+" is not known before \"waypoint up\", "+
+			t.refuseAt("", w.origins[i], "the value of "+t.vars.standIns[n].name+" is not known before \"waypoint up\", "+
 				"but a name, a path or a port needs it now: set the variable that is used here in .env")
 		}
 	}

@@ -131,6 +131,9 @@ func (s *service) follow(routes []*route) (site website) {
 		case r.obstacle != "":
 			s.warn("it gets no URL from "+r.source+", because "+r.obstacle+`: publish its HTTP port with `+
 				`"app_protocol: http", and use "htpasswd" or "allow" after "waypoint init"`, "labels")
+		case s.keepsAdminPort(port):
+			s.warn(fmt.Sprintf(`port %d gets no URL from %s, because %s: "waypoint port-forward" reaches it`,
+				port, r.source, adminPortReason))
 		case isOtherProtocol(port):
 			s.warn(fmt.Sprintf("port %d gets no URL from %s, because it is known for another protocol: "+
 				`publish it in "ports", with "app_protocol: http" if it is that`, port, r.source))

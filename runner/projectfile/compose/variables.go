@@ -82,8 +82,8 @@ type variables struct {
 	blank map[string]bool
 	// placeholders are the names of the variables that get the value "1". See Options.Placeholders.
 	placeholders []string
-	// standIns are the names of the variables whose values only a job knows, by the numbers in their stand-ins.
-	standIns []string
+	// standIns are the variables whose values only a job knows, by the numbers in their stand-ins.
+	standIns []*variable
 	// expanded counts the bytes that substitutions have inserted.
 	expanded int
 	// last is the text that was substituted most recently, as it was typed and with marked references.
