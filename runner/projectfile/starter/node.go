@@ -44,6 +44,10 @@ func (s sources) fromPackage() (*Project, error) {
 		if output := s.siteOutput(manifest.Scripts.Build); output != "" {
 			return s.builtSite(output)
 		}
+		// Beside another server, the package only builds its assets.
+		if err := s.refuseServer(); err != nil {
+			return nil, err
+		}
 		if s.has("index.html") && manifest.Scripts == (scripts{}) {
 			return s.staticSite()
 		}

@@ -37,22 +37,39 @@ type Project struct {
 }
 
 // For proposes a project with the given name, which must be valid. Without any sources that it knows, it proposes an
-// example app. A Procfile or package.json with a mistake is an error of the kind errs.Invalid.
+// example app. The error has the kind errs.Invalid if a Procfile or package.json has a mistake, or if nothing says how
+// to build a server.
 func For(dir, name string) (*Project, error) {
 	s := sources{dir: dir, name: name}
-	switch dockerfile := projectfile.FindDockerfile(dir); {
-	case dockerfile != "":
+	if dockerfile := projectfile.FindDockerfile(dir); dockerfile != "" {
 		about := "with an app that is built from the " + dockerfile + "."
-		return &Project{Text: projectfile.DockerTemplate(name, name, dockerfile), About: about}, nil
-	case s.has("Procfile"):
+		text := projectfile.DockerTemplate(name, name, dockerfile)
+		return &Project{Text: text, About: about, Warnings: s.storageWarnings()}, nil
+	}
+	if s.has("Procfile") {
 		return s.fromProcfile()
-	case s.has("package.json"):
+	}
+	if s.has("package.json") {
 		return s.fromPackage()
-	case s.has("index.html"):
+	}
+	if err := s.refuseServer(); err != nil {
+		return nil, err
+	}
+	if s.has("index.html") {
 		return s.staticSite()
 	}
 	const about = "with a working example app. Edit it for your own."
 	return &Project{Text: projectfile.Template(name, name), About: about}, nil
+}
+
+// refuseServer returns an error if the directory has the sources of a server, which must not become a static site.
+func (s sources) refuseServer() error {
+	kind, file := s.server()
+	if kind == "" {
+		return nil
+	}
+	return errs.New(errs.Invalid, "%s belongs to an app in %s, but nothing says how to build and start it: "+
+		`add a Dockerfile, or a Procfile with the line "web: COMMAND", and run "waypoint init" again`, file, kind)
 }
 
 // sources is the directory of a new project.
@@ -95,7 +112,7 @@ type app struct {
 
 func (s sources) withBuildpacks(about string, apps ...app) (*Project, error) {
 	text, err := render(buildpacksTemplate, map[string]any{"Name": s.name, "Apps": apps})
-	project := &Project{Text: text, About: about}
+	project := &Project{Text: text, About: about, Warnings: s.storageWarnings()}
 	if s.has("package.json") && !s.has(npmLock, yarnLock, pnpmLock) {
 		project.Warnings = append(project.Warnings,
 			`the buildpacks install no dependencies without a lock file of npm, Yarn or pnpm: run "npm install" first`)

@@ -19,6 +19,7 @@ func propose(t *testing.T, sources files) (*Project, []string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range sources {
+		must.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	project, err := For(dir, "shop")
@@ -51,6 +52,10 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 		"Procfile":         {files{"index.html": "", "Procfile": "web: x", ".env": ""}, "pack", "", ".env stays out"},
 		"Vite":             {files{"index.html": "", "package.json": vite, pnpmLock: ""}, "docker", "pnpm run build", ""},
 		"SvelteKit":        {files{"package.json": vite, yarnLock: ""}, "pack", "", `script "start"`},
+		"Rails":            {files{"Dockerfile": "", "config/database.yml": "adapter: sqlite3"}, "docker", "", "SQLite"},
+		"Rails with MySQL": {files{"Dockerfile": "", "config/database.yml": "# no SQLite"}, "docker", "", ""},
+		"Django":           {files{"Procfile": "web: x", "manage.py": "", "shop/settings.py": "db.sqlite3"}, "pack", "", "shop/settings.py"},
+		"uploads":          {files{"Dockerfile": "", "config/filesystems.php": ""}, "docker", "", "uploads"},
 		"React":            {files{"package.json": react}, "docker", "/src/build /srv", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,6 +68,20 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 				t.Errorf("got %+v", project)
 			}
 		})
+	}
+}
+
+func TestServersBecomeNeitherSitesNorExamples(t *testing.T) {
+	for want, sources := range map[string]files{
+		"requirements.txt belongs to an app in Python": {"index.html": "", "requirements.txt": "flask", "app.py": ""},
+		"manage.py belongs to an app in Django":        {"requirements.txt": "Django", "manage.py": ""},
+		"artisan belongs to an app in Laravel":         {"artisan": "", "package.json": `{"scripts": {"build": "vite build"}}`},
+		"index.php belongs to an app in PHP":           {"index.php": "", "index.html": "", "package.json": "{}"},
+		"shop.csproj belongs to an app in .NET":        {"shop.csproj": ""},
+	} {
+		if _, _, err := propose(t, sources); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }
 
