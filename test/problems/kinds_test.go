@@ -84,7 +84,7 @@ func machineExamples() map[problems.Kind]example {
 			put(w, &machinepb.PatchRound{Failure: &machinepb.PatchFailure{Machine: "b", Reason: "Docker does not start"}})
 		}},
 		problems.PatchIncomplete: {"server/patch-window/", "has not patched all machines", func(w *world) {
-			put(w, &machinepb.PatchRound{WindowEnd: in(0), Error: "the window has closed"})
+			put(w, &machinepb.PatchRound{Stage: machinepb.PatchRound_STAGE_ENDED, WindowEnd: in(0), Error: "the window has closed"})
 		}},
 		problems.ReserveMissing: {"server/reserve/b/", "Machine b keeps no reserve", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.Limits = &machinepb.Limits{NeedsReboot: true} })

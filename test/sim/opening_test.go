@@ -43,7 +43,7 @@ func openWithBucket(p *process, s *site) {
 
 func openWithUpdates(p *process, s *site) {
 	id := submit(p, s.spec(jobpb.Operation_OPERATION_UP))
-	p.waitUntil(time.Minute, func() bool { return len(s.deployments()) > 1 })
+	p.waitUntil(time.Minute, func() bool { return len(state.RollbackCheckpoints(p.tx, project, s.workspace)) > 0 })
 	p.happen("the runner of job %s crashes", id)
 	p.machine(p.tx.Runner(p.tx.Job(id).GetRunnerId()).GetHost()).stopRunner()
 	awaitRest(p)
