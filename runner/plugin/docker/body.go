@@ -59,7 +59,7 @@ type Body struct {
 	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
 	Restart string `hcl:"restart,optional"`
 	// MaxRestarts limits how often `"on-failure"` starts an instance again. By default, there is no limit.
-	MaxRestarts int `hcl:"max_restarts,optional"`
+	MaxRestarts int `hcl:"max_restarts,optional" json:",omitempty"`
 	// User is the user that runs the app in the container. The default is the user of the image.
 	User string `hcl:"user,optional"`
 	// ReadOnly makes the root file system of the containers read-only. The default is false.
