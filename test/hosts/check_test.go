@@ -49,7 +49,7 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 
 	l.Waypoint("scale", "web=1")
 	l.Until(time.Minute, func() error {
-		return l.wantOutput(`pause  about 30s: app guestbook/web has one replica`, "machine", "check")
+		return l.wantOutput(`pause  about 45s: app guestbook/web has one replica`, "machine", "check")
 	})
 	l.Waypoint("scale", "web=3")
 

@@ -141,7 +141,7 @@ func TestTheStartPageSaysWhatWouldMove(t *testing.T) {
 		"a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
 		"If a goes off: nothing stops, 1 would move", "No apps or data are here. If c goes off: nothing stops")
 	f.run("blog", "c")
-	b.has(b.startPage(), true, "Everything is all right", "If c goes off: a pause of about 30s")
+	b.has(b.startPage(), true, "Everything is all right", "If c goes off: a pause of about 45s")
 	b.has(b.startPage(), false, "▲")
 	local := proto.CloneOf(f.store.Read().DefaultDeployment(&apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
 	local.Plugin, local.Host = "local", "c"

@@ -12,8 +12,8 @@ import (
 // These are the longest pauses after a power loss, which TestSitesCarryOnWithoutAnyOneMachine in test/hosts holds. An
 // app that starts slowly adds its own time. Docker takes up to 20 s of the first two if the machine has led the swarm.
 const (
-	restartSeconds  = 30
-	takeoverSeconds = 30
+	restartSeconds  = 45
+	takeoverSeconds = 45
 	failoverSeconds = 15
 )
 

@@ -36,7 +36,7 @@ func pauses(result *machinepb.CheckResponse) string {
 }
 
 func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
-	const ofData = "a takeover 30s, a failover 15s, b failover 15s"
+	const ofData = "a takeover 45s, a failover 15s, b failover 15s"
 	imageMissingOn := func(names ...string) func(*inventory.Cluster) {
 		return func(c *inventory.Cluster) {
 			for _, m := range c.Machines {
@@ -53,15 +53,15 @@ func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
 		want           string
 		survives, safe bool
 	}{
-		{name: "ordinary", change: func(*inventory.Cluster) {}, want: ofData + ", c single-replica 30s", survives: true},
+		{name: "ordinary", change: func(*inventory.Cluster) {}, want: ofData + ", c single-replica 45s", survives: true},
 		{name: "no worker", change: func(c *inventory.Cluster) { c.Apps[1].Replicas = 0 },
 			want: ofData, survives: true, safe: true},
 		{name: "replicas together", change: func(c *inventory.Cluster) { c.Apps[1].Replicas = 2 },
-			want: ofData + ", c replicas-together 30s", survives: true},
+			want: ofData + ", c replicas-together 45s", survives: true},
 		{name: "no entrypoint", change: func(c *inventory.Cluster) { c.Apps[1].Untracked = true },
-			want: ofData + ", * single-replica 30s", survives: true},
+			want: ofData + ", * single-replica 45s", survives: true},
 		{name: "Redis waits for no replica", change: func(c *inventory.Cluster) { c.Databases[0].Asynchronous = true },
-			want: "a takeover 30s, a failover 15s, c single-replica 30s", survives: true},
+			want: "a takeover 45s, a failover 15s, c single-replica 45s", survives: true},
 		{name: "placed", change: func(c *inventory.Cluster) { c.Apps[1].Placement = []string{"name == c"} }, want: ofData},
 		{name: "placed, and no entrypoint", want: ofData, change: func(c *inventory.Cluster) {
 			c.Apps[1].Placement = []string{"name == c"}
@@ -72,9 +72,9 @@ func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
 		{name: "no room", change: func(c *inventory.Cluster) { c.Memory = map[string]uint64{"worker-c": 5 * gibibyte} },
 			want: ofData},
 		{name: "no takeover", change: func(c *inventory.Cluster) { c.Apps[2].Obstacle = "no copy is up to date" },
-			want: "a failover 15s, b failover 15s, c single-replica 30s"},
+			want: "a failover 15s, b failover 15s, c single-replica 45s"},
 		{name: "no replica in sync", change: func(c *inventory.Cluster) { c.Databases[0].Members[1].Standby = false },
-			want: "a takeover 30s, c single-replica 30s"},
+			want: "a takeover 45s, c single-replica 45s"},
 		{name: "no quorum", change: func(c *inventory.Cluster) { switchOff(c, 1) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
