@@ -19,7 +19,8 @@ func (l *launch) setLifetime(lifetime plugin.Lifetime, body *Body, variables map
 	if l.restart == "on-failure" {
 		l.labels[engine.LabelOnFailure] = "true"
 	}
-	if l.maxRestarts = body.MaxRestarts; l.maxRestarts > 0 {
+	l.maxRestarts = body.MaxRestarts
+	if l.maxRestarts > 0 {
 		l.labels[engine.LabelMaxRestarts] = strconv.Itoa(l.maxRestarts)
 	}
 	return err
