@@ -3,13 +3,9 @@ package command
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"time"
-
-	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
@@ -18,8 +14,6 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/filetree"
-	"waypoint/runner/images"
-	"waypoint/runner/plugin/image"
 	"waypoint/runner/projectfile"
 )
 
@@ -32,13 +26,8 @@ func (i *importer) prepare(ctx context.Context) error {
 		return err
 	}
 	i.work = &jobpb.ImportWork{Source: i.dir.Source}
-	for _, old := range i.plan.Images {
-		if err := i.sendImage(ctx, old); err != nil {
-			return fmt.Errorf("copy image %s: %w", old.Name, err)
-		}
-		i.work.Images = append(i.work.Images, &jobpb.ImportedImage{
-			App: projectfile.CanonicalName(old.Service), Name: old.Name, Digest: i.dir.Images[old.ID], OriginDigest: old.Digest,
-		})
+	if err := i.sendImages(ctx); err != nil {
+		return err
 	}
 	opts, env := i.jobs()
 	names := slices.Sorted(maps.Keys(i.plan.Volumes))
@@ -85,32 +74,6 @@ func (i *importer) writeProject(ctx context.Context) (err error) {
 	i.file = sel.File
 	_, err = opts.checkFile(ctx, env, sel, &jobpb.Spec{Workspace: sel.Workspace, Variables: sel.File.Shell})
 	return err
-}
-
-func (i *importer) sendImage(ctx context.Context, old oldhost.Image) error {
-	ctx, stop := i.env.Interruptible(ctx, jobSignals()...)
-	defer stop()
-	if images.Has(ctx, i.cc, i.dir.Images[old.ID]) {
-		return nil
-	}
-	i.notef("Copying the image %s.", old.Name)
-	temp, err := os.MkdirTemp("", "waypoint-import-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(temp)
-	var saved v1.Image
-	err = i.site.SaveImage(ctx, old.ID, func(archive io.Reader) (err error) {
-		saved, err = image.FromArchive(archive, temp)
-		return err
-	})
-	if err == nil {
-		i.dir.Images[old.ID], err = images.Send(ctx, i.cc, saved, temp)
-	}
-	if err != nil {
-		return interruptedOr(ctx, err)
-	}
-	return i.dir.Save()
 }
 
 // copyVolumes makes one pass over all volumes. It is live unless the old containers are stopped.

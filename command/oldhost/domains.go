@@ -1,6 +1,7 @@
 package oldhost
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -58,4 +59,12 @@ func namesInRule(rule string) (names []string) {
 		}
 	}
 	return names
+}
+
+// planVisitors plans the domains of the services, whose other attributes are final.
+func (p *planner) planVisitors(_ context.Context, containers []container) error {
+	for _, c := range containers {
+		p.Domains = append(p.Domains, domainsOf(c)...)
+	}
+	return nil
 }

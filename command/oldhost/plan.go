@@ -22,6 +22,7 @@ type Plan struct {
 	Volumes  map[string]string // the directories on the old host, by the names of their new volumes
 	Images   []Image
 	Domains  []Domain
+	Items    []Item
 	Warnings []string
 }
 
@@ -30,9 +31,6 @@ type File struct {
 	Content    []byte
 	Executable bool
 }
-
-// Image is what a service runs. Digest is that in the image's registry, or empty.
-type Image struct{ Service, Name, ID, Digest string }
 
 // mapping is a part of a Compose file.
 type mapping = map[string]any
@@ -48,6 +46,7 @@ func section(in mapping, key string) mapping {
 type planner struct {
 	Plan
 	site    Site
+	choices Choices
 	doc     mapping
 	sources map[string]string // what the new file mounts, by mount.Source
 	secrets map[string]bool   // the old paths of the files of secrets and configs
@@ -83,6 +82,9 @@ func (s Site) Plan(ctx context.Context, name string) (*Plan, error) {
 		if err := p.planService(ctx, c); err != nil {
 			return nil, fmt.Errorf("service %s: %w", c.service(), err)
 		}
+	}
+	if err := p.planVisitors(ctx, chosen); err != nil {
+		return nil, err
 	}
 	p.planNetworks()
 	p.doc["name"] = name
@@ -138,24 +140,12 @@ func (p *planner) planService(ctx context.Context, c container) error {
 	name := c.service()
 	services := section(p.doc, "services")
 	service := section(services, name)
-	var images [1]struct {
-		RepoDigests []string
-		Config      struct{ Env []string }
-	}
-	if err := p.site.inspect(ctx, &images, "image", c.Image); err != nil {
+	ofImage, err := p.planImage(ctx, service, c)
+	if err != nil {
 		return err
 	}
-	image := Image{Service: name, Name: c.Config.Image, ID: c.Image}
-	if digests := images[0].RepoDigests; len(digests) > 0 {
-		_, image.Digest, _ = strings.Cut(digests[0], "@")
-	}
-	p.Images = append(p.Images, image)
-	p.Domains = append(p.Domains, domainsOf(c)...)
-	if service["build"] != nil {
-		p.warn(`%s keeps the image that the old host has built: for a new version, add its sources and "build"`, name)
-	}
-	env := envFile(c.Config.Env, images[0].Config.Env, section(service, "environment"))
-	for _, key := range []string{"build", "profiles", "environment", "env_file", "volumes_from"} {
+	env := envFile(c.Config.Env, ofImage, section(service, "environment"))
+	for _, key := range []string{"profiles", "environment", "env_file", "volumes_from"} {
 		delete(service, key)
 	}
 	maps.DeleteFunc(section(service, "depends_on"), func(other string, _ any) bool { return services[other] == nil })
@@ -163,8 +153,6 @@ func (p *planner) planService(ctx context.Context, c container) error {
 		p.Files[name+".env"] = File{Content: env}
 		service["env_file"] = name + ".env"
 	}
-	service["image"] = image.Name
-	service["pull_policy"] = "missing"
 	replace(service, "user", literal(c.Config.User))
 	replace(service, "command", literals(c.Config.Cmd))
 	replace(service, "entrypoint", literals(c.Config.Entrypoint))

@@ -136,8 +136,3 @@ func (s Site) KeepStopped(ctx context.Context, ids []string) error {
 	_, err := s.Shell.Run(ctx, script, ids...)
 	return err
 }
-
-// SaveImage gives read the archive of "docker save".
-func (s Site) SaveImage(ctx context.Context, id string, read func(io.Reader) error) error {
-	return s.Shell.Stream(ctx, strings.NewReader(""), read, `docker save "$1"`, id)
-}
