@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -26,8 +27,14 @@ const trialWorkspace = "import-trial"
 func importCommand() *cli.Command {
 	f := cli.NewFlags()
 	var name string
-	var finish bool
+	var finish, planOnly bool
+	var choices oldhost.Choices
 	f.String(&name, "name", "", complete.PredictAnything, "`name` of the new project and its directory; default: PROJECT")
+	f.Bool(&planOnly, "plan", "only list what moves, what is left, and what is open")
+	f.List(&choices.Leave, "leave", complete.PredictAnything, "an `item` of the plan that stays behind")
+	f.List(&choices.Take, "take", complete.PredictAnything, "an `item` of the plan that moves too")
+	f.String(&choices.ProjectDir, "project-dir", "", complete.PredictAnything,
+		"the `directory` with the Compose files on the old host; default: that in the containers' labels")
 	f.Bool(&finish, "finish", "stop the old containers, copy what has changed, and start the site here")
 	approve := cli.ApprovalFlag(f)
 	sshOptions := machine.SSHFlags(f)
@@ -35,15 +42,19 @@ func importCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Move a running Compose project here from another host",
 		Args:     "ssh://USER@HOST/PROJECT",
-		Help: `PROJECT is a name that "docker compose ls" shows on the old host, also with Coolify or Dokploy. The command
-writes the project to a new directory, and copies its images and data while the old site serves. Then it prints the
-URL of a trial, which reaches nothing outside. What you write there is discarded.
+		Help: `PROJECT is a name that "docker compose ls" shows on the old host, also with Coolify, Dokploy or Portainer. The
+command first lists all that the site has, and says of each item whether it moves, is left, or is open. It writes the
+project to a new directory, and copies its images and data while the old site serves. Then it prints the URL of a
+trial, which needs a login and reaches nothing outside. What you write there is discarded.
+
+Decide on open items with -leave or -take, because -finish refuses until then. Later commands remember your choices.
 
 With -finish it asks, stops the old containers, copies the difference, starts the site here, and lists the DNS
 records to change. If that fails, it starts the old containers again. It deletes nothing on the old host.
 
 You can repeat both commands. They need root or sudo on the old host, and an admin's token.`,
-		Examples: `waypoint import ssh://root@old.example.com/blog
+		Examples: `waypoint import -plan ssh://root@old.example.com/blog
+			waypoint import -leave=mount:player:/media ssh://root@old.example.com/blog
 			waypoint import -finish ssh://root@old.example.com/blog`,
 		Flags:   f,
 		Signals: true,
@@ -52,22 +63,29 @@ You can repeat both commands. They need root or sudo on the old host, and an adm
 			if err != nil {
 				return cli.Usagef("%v", err)
 			}
+			if choices.ProjectDir != "" && !path.IsAbs(choices.ProjectDir) {
+				return cli.Usagef("-project-dir=%s: use an absolute path", choices.ProjectDir)
+			}
 			i, err := newImporter(env, conn, source, name, project)
 			if err != nil {
 				return err
 			}
+			shell, err := ssh.Dial(ctx, sshOptions.Config(env), destination)
+			if err != nil {
+				return fmt.Errorf("connect to %s: %w", destination, err)
+			}
+			defer shell.Close()
+			i.site, i.choices = oldhost.Site{Shell: shell, Project: project}, choices
+			if planOnly {
+				return i.showPlan(ctx)
+			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				shell, err := ssh.Dial(ctx, sshOptions.Config(env), destination)
-				if err != nil {
-					return fmt.Errorf("connect to %s: %w", destination, err)
-				}
-				defer shell.Close()
 				lock, err := oldhost.Lock(ctx, shell, project)
 				if err != nil {
 					return err
 				}
 				defer lock.Close()
-				i.cc, i.site = cc, oldhost.Site{Shell: shell, Project: project}
+				i.cc = cc
 				return i.run(ctx, finish, approve)
 			})
 		}),
@@ -76,13 +94,14 @@ You can repeat both commands. They need root or sudo on the old host, and an adm
 
 // importer runs the steps of one command "import".
 type importer struct {
-	env  *cli.Env
-	cc   cli.Conn
-	conn *cli.Connection
-	site oldhost.Site
-	dir  *oldhost.Directory
+	env     *cli.Env
+	cc      cli.Conn
+	conn    *cli.Connection
+	site    oldhost.Site
+	dir     *oldhost.Directory
+	choices oldhost.Choices // those of this command
+	plan    *oldhost.Plan
 	// prepare sets the following fields.
-	plan *oldhost.Plan
 	file *projectfile.Outline
 	work *jobpb.ImportWork
 	host string // of the runner that has pulled the images
@@ -120,6 +139,10 @@ func (i *importer) run(ctx context.Context, finish bool, approve *cli.Approval) 
 	case finish && record == nil:
 		return errs.New(errs.NotFound, "project %s has no import to finish: run the command without -finish first, "+
 			"and with the same -name", i.dir.Project)
+	}
+	err = i.beginWithPlan(ctx, finish)
+	switch {
+	case err != nil:
 	case finish:
 		err = i.finish(ctx, approve)
 	default:
@@ -181,6 +204,9 @@ func (i *importer) try(ctx context.Context) error {
 		i.notef("The data is copied, but the trial has not started. Edit the files in %s, and repeat the command. "+
 			"If an app needs the outside, or rejects files that were copied while in use, -finish can still work.", i.dir.Path)
 		return err
+	}
+	if open := i.plan.OpenItems(); len(open) > 0 {
+		i.notef("Warning: the trial lacks these open items of the plan: %s.", strings.Join(open, ", "))
 	}
 	return i.report(ctx, trialWorkspace)
 }

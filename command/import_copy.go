@@ -34,6 +34,12 @@ func (i *importer) prepare(ctx context.Context) error {
 	if err := opts.createVolumes(ctx, env, i.cc, i.in(projectfile.DefaultWorkspace), names, i.work); err != nil {
 		return err
 	}
+	for _, name := range i.dir.Copied() {
+		if !slices.Contains(names, name) {
+			i.notef(`Warning: volume %s is no longer copied, so its files are outdated: `+
+				`after the move, run "waypoint volume remove %[1]s".`, name)
+		}
+	}
 	i.host = i.managerOf(ctx, opts.jobID)
 	return i.copyVolumes(ctx, true)
 }
@@ -50,14 +56,8 @@ func (i *importer) managerOf(ctx context.Context, jobID string) string {
 	return ""
 }
 
-// writeProject reads the old site, and writes and checks the new project's files.
-func (i *importer) writeProject(ctx context.Context) (err error) {
-	if i.plan, err = i.site.Plan(ctx, i.dir.Project); err != nil {
-		return err
-	}
-	for _, warning := range i.plan.Warnings {
-		i.notef("Warning: %s.", warning)
-	}
+// writeProject writes and checks the new project's files.
+func (i *importer) writeProject(ctx context.Context) error {
 	if err := i.dir.Update(i.plan); err != nil {
 		return err
 	}
@@ -100,7 +100,11 @@ func (i *importer) copyVolumes(ctx context.Context, live bool) error {
 func (i *importer) copyVolume(ctx context.Context, name string, live bool) error {
 	began := i.env.Now()
 	shownAt, copied := began, amount.Bytes(0)
-	mirror := oldhost.Mirror{Shell: i.site.Shell, From: i.plan.Volumes[name], Live: live}
+	source := i.plan.Volumes[name]
+	mirror := oldhost.Mirror{
+		Shell: i.site.Shell, From: source.Dir, File: source.File, Container: source.Container,
+		Stamps: i.dir.Stamps(name), Live: live,
+	}
 	mirror.Progress = func(done, total int64) {
 		copied = amount.Bytes(uint64(done))
 		if now := i.env.Now(); now.Sub(shownAt) >= importProgressEvery {
@@ -116,7 +120,7 @@ func (i *importer) copyVolume(ctx context.Context, name string, live bool) error
 		return mirror.Run(ctx)
 	})
 	if err == nil {
-		i.notef("Volume %s: copied %s from %s in %s.", name, copied, mirror.From, amount.Took(i.env.Now().Sub(began)))
+		i.notef("Volume %s: copied %s from %s in %s.", name, copied, source, amount.Took(i.env.Now().Sub(began)))
 	}
 	return err
 }

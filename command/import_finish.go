@@ -37,6 +37,9 @@ func (i *importer) finish(ctx context.Context, approve *cli.Approval) error {
 	defer stop()
 	err := i.stopOld(ctx)
 	if err == nil {
+		err = i.plan.Recheck(interruptible)
+	}
+	if err == nil {
 		err = i.copyVolumes(interruptible, false)
 	}
 	if err := cmp.Or(err, i.checkStopped(interruptible)); err != nil {
@@ -141,7 +144,7 @@ func (i *importer) conclude(ctx context.Context) error {
 	}
 	warn("the next boot of the old host may start its containers", i.site.KeepStopped(ctx, i.dir.Stopped))
 	i.dir.Stopped, i.dir.Domains = nil, nil
-	warn("save the record of the import", i.dir.Save())
+	warn("save the record of the import", errors.Join(i.dir.Save(), i.dir.RemoveStamps()))
 	warn("check the old host", i.checkStopped(ctx))
 	err := i.report(ctx, projectfile.DefaultWorkspace)
 	// The removal is quiet, so that the records stay on the screen.

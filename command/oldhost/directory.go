@@ -9,11 +9,17 @@ import (
 	"os"
 	"path/filepath"
 
+	"go.yaml.in/yaml/v4"
+
 	"waypoint/errs"
 	"waypoint/internal/atomicfile"
 )
 
-const recordName = ".waypoint-import.json"
+const (
+	composeName = "compose.yaml"
+	recordName  = ".waypoint-import.json"
+	stampsDir   = ".waypoint-import"
+)
 
 // Directory is the new project's directory, with what the next command must know of this one.
 type Directory struct {
@@ -24,6 +30,7 @@ type Directory struct {
 	Images  map[string]string `json:"images"`  // the digests in the cluster, by the IDs on the old host
 	Domains []Domain          `json:"domains"`
 	Stopped []string          `json:"stopped"` // the containers that the import has stopped
+	Choices Choices           `json:"choices"`
 }
 
 // OpenDirectory reads the directory of an import from this source. One that is empty or missing has no Project yet.
@@ -75,7 +82,6 @@ func (d *Directory) update(name string, file File) error {
 	if !filepath.IsLocal(name) {
 		return errs.New(errs.Invalid, "the old host names the file %q, which is outside of the project", name)
 	}
-	hash := func(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(content)) }
 	wanted := hash(file.Content)
 	present, err := os.ReadFile(filepath.Join(d.Path, name))
 	isEdited := err == nil && hash(present) != d.Written[name] && hash(present) != wanted
@@ -83,7 +89,7 @@ func (d *Directory) update(name string, file File) error {
 	case isEdited && wanted == d.Written[name]:
 		return nil
 	case isEdited:
-		return errs.New(errs.Conflict, "you have edited %s, and the old site has changed too: "+
+		return errs.New(errs.Conflict, "you have edited %s, and the plan for it has changed too: "+
 			"move the file away, import without -finish, and edit the new file", filepath.Join(d.Path, name))
 	}
 	if err := d.write(name, file); err != nil {
@@ -92,3 +98,38 @@ func (d *Directory) update(name string, file File) error {
 	d.Written[name] = wanted
 	return nil
 }
+
+func hash(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(content)) }
+
+// edits returns the Compose files that the user has changed or added, or nil for each. A file with errors counts as
+// unchanged, because the check of the project reports them.
+func (d *Directory) edits() (edited, override mapping) {
+	read := func(names ...string) (doc mapping) {
+		for _, name := range names {
+			content, err := os.ReadFile(filepath.Join(d.Path, name))
+			if err == nil && hash(content) != d.Written[name] && yaml.Unmarshal(content, &doc) == nil {
+				return doc
+			}
+		}
+		return nil
+	}
+	return read(composeName),
+		read("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
+}
+
+// Stamps returns the path for Mirror.Stamps of a volume.
+func (d *Directory) Stamps(volume string) string {
+	return filepath.Join(d.Path, stampsDir, filepath.Base(volume))
+}
+
+// Copied returns the names of the volumes that have got files.
+func (d *Directory) Copied() (volumes []string) {
+	entries, _ := os.ReadDir(filepath.Join(d.Path, stampsDir)) // It is missing before the first copy.
+	for _, entry := range entries {
+		volumes = append(volumes, entry.Name())
+	}
+	return volumes
+}
+
+// RemoveStamps deletes what only further copies would need.
+func (d *Directory) RemoveStamps() error { return os.RemoveAll(filepath.Join(d.Path, stampsDir)) }

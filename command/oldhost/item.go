@@ -1,9 +1,12 @@
 package oldhost
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"waypoint/errs"
 )
 
 // Kind is a kind of thing that a site has.
@@ -14,7 +17,7 @@ const (
 	KindService Kind = "service"
 	KindImage   Kind = "image"
 	KindMount   Kind = "mount"
-	KindVolume  Kind = "volume" // a volume of the project that no container mounts
+	KindVolume  Kind = "volume" // data of the project that no moving service mounts
 	KindFiles   Kind = "files"  // what a container has written outside of its mounts
 	KindNetwork Kind = "network"
 	KindDomain  Kind = "domain"
@@ -47,6 +50,23 @@ func newItem(kind Kind, names ...string) Item {
 	return Item{ID: string(kind) + ":" + strings.Join(names, ":"), Kind: kind}
 }
 
+func sortItems(items []Item) {
+	order := []Kind{KindService, KindImage, KindMount, KindVolume, KindFiles, KindNetwork, KindDomain, KindGuard}
+	slices.SortStableFunc(items, func(a, b Item) int {
+		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+// OpenItems returns the IDs of the items that are in the way.
+func (p *Plan) OpenItems() (ids []string) {
+	for _, item := range p.Items {
+		if item.State == Open {
+			ids = append(ids, item.ID)
+		}
+	}
+	return ids
+}
+
 // Choices has the user's decisions, which last from one command to the next.
 type Choices struct {
 	// Leave has the IDs of the items that stay behind.
@@ -56,6 +76,36 @@ type Choices struct {
 	// ProjectDir is the directory on the old host that has the Compose files, if the labels do not lead there.
 	ProjectDir string `json:"projectDir,omitempty"`
 }
+
+// Add adds later choices, which replace the earlier ones for the same items.
+func (c *Choices) Add(later Choices) {
+	isReplaced := func(id string) bool { return slices.Contains(later.Leave, id) || slices.Contains(later.Take, id) }
+	merge := func(earlier, later []string) []string {
+		return slices.Compact(slices.Sorted(slices.Values(append(slices.DeleteFunc(earlier, isReplaced), later...))))
+	}
+	c.Leave = merge(c.Leave, later.Leave)
+	c.Take = merge(c.Take, later.Take)
+	c.ProjectDir = cmp.Or(later.ProjectDir, c.ProjectDir)
+}
+
+// CheckChoices fails if the plan does not follow one of the choices, as after a typing error.
+func (p *Plan) CheckChoices(c Choices) error {
+	check := func(flag string, ids []string, want State) error {
+		for _, id := range ids {
+			at := slices.IndexFunc(p.Items, func(item Item) bool { return item.ID == id })
+			if at < 0 {
+				return errs.New(errs.NotFound, "%s=%s names no item: -plan lists them", flag, id)
+			}
+			if item := p.Items[at]; item.State != want {
+				return errs.New(errs.Invalid, "%s does not apply to %s (%s: %s)", flag, id, item.State, item.Detail)
+			}
+		}
+		return nil
+	}
+	return cmp.Or(check("-leave", c.Leave, Left), check("-take", c.Take, Moves))
+}
+
+func (p *planner) isTaken(item Item) bool { return slices.Contains(p.choices.Take, item.ID) }
 
 // account adds an item to the plan.
 func (p *planner) account(item Item, state State, format string, args ...any) {

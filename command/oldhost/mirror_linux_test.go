@@ -43,6 +43,7 @@ func (s localShell) Stream(ctx context.Context, stdin io.Reader, read func(io.Re
 
 func pass(t *testing.T, shell localShell, from, to string, live bool) (copied int64, err error) {
 	m := Mirror{Shell: shell, From: from, To: filetree.Dir{Path: to}, Live: live, Progress: func(done, _ int64) { copied = done }}
+	m.Stamps = to + ".stamps"
 	err = m.Run(t.Context())
 	return copied, err
 }
@@ -117,4 +118,23 @@ func TestOnlyLivePassesAllowWriters(t *testing.T) {
 	if _, err := pass(t, "", filepath.Join(from, "missing"), to, true); err == nil {
 		t.Error("a missing directory counts as empty")
 	}
+}
+
+func TestFilesAndDirectoriesThatSwapNamesAreCopiedAgain(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	run := func(script string) {
+		_, err := localShell("").Run(t.Context(), `cd "$1"; `+script, from)
+		must.NoError(t, err)
+	}
+	run(`mkdir a b; echo 1 >a/page; echo 2 >b/page; echo 3 >c; echo 4 >d; echo 5 >same; touch -d 2021-01-01 */page *`)
+	_, err := pass(t, "", from, to, false)
+	must.NoError(t, err)
+	run(`mv a x; mv b a; mv x b; mv c x; mv d c; mv x d`)
+	if _, err := pass(t, `tar() { return 2; }`, from, to, false); err == nil {
+		t.Fatal("a pass without an archive has succeeded")
+	}
+	if copied, err := pass(t, "", from, to, false); copied != 8 || err != nil {
+		t.Errorf("the pass has copied %d bytes, want the 8 of four files: %v", copied, err)
+	}
+	wantEqual(t, from, to)
 }

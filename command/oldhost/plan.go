@@ -1,6 +1,7 @@
 package oldhost
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"fmt"
@@ -18,12 +19,28 @@ var configScript string
 
 // Plan is what a site becomes.
 type Plan struct {
-	Files    map[string]File   // of the new project, by their relative paths
-	Volumes  map[string]string // the directories on the old host, by the names of their new volumes
-	Images   []Image
-	Domains  []Domain
-	Items    []Item
-	Warnings []string
+	Files   map[string]File   // of the new project, by their relative paths
+	Volumes map[string]Source // by the names of the new volumes
+	Images  []Image
+	Domains []Domain
+	Items   []Item
+	// rechecks fail if a container has written something since the plan that no copy of a volume would get.
+	rechecks []func(context.Context) error
+}
+
+// Recheck fails if the plan no longer accounts for all data. Some programs save theirs only when they stop.
+func (p *Plan) Recheck(ctx context.Context) error {
+	for _, recheck := range p.rechecks {
+		if err := recheck(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func errOutdated(file string) error {
+	return errs.New(errs.Conflict, "%s was written after the plan was made, and would not move: "+
+		"repeat the command for a plan that has this file", file)
 }
 
 // File is a file of the new project.
@@ -46,36 +63,40 @@ func section(in mapping, key string) mapping {
 type planner struct {
 	Plan
 	site    Site
-	choices Choices
 	doc     mapping
-	sources map[string]string // what the new file mounts, by mount.Source
-	secrets map[string]bool   // the old paths of the files of secrets and configs
+	choices Choices
+	stopped []string // as in Directory
+	// edited is the new project's compose.yaml if the user has changed it, and override is the user's override file.
+	edited, override mapping
+	origins          map[string]*origin // by mount.key
+	secrets          map[string]string  // the new paths of the files of secrets and configs, by their old paths
+	isCopied         map[string]bool    // by the names of the new volumes
 }
 
-// Plan reads the site, for a new project of this name.
-func (s Site) Plan(ctx context.Context, name string) (*Plan, error) {
+// Plan reads the site, for the new project in a directory.
+func (s Site) Plan(ctx context.Context, dir *Directory) (*Plan, error) {
 	all, err := s.containers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{site: s, sources: map[string]string{}, secrets: map[string]bool{}}
-	p.Volumes = map[string]string{}
-	p.Files = map[string]File{".gitignore": {Content: []byte("*.env\n/files/\n" + recordName + "\n")}}
-	labels := all[len(all)-1].Config.Labels
-	text, err := s.Shell.Run(ctx, configScript, s.Project, labels[label+"project.working_dir"],
-		labels[label+"project.config_files"], labels[label+"project.environment_file"])
-	if err == nil {
-		err = yaml.Unmarshal([]byte(text), &p.doc)
+	p := &planner{
+		site: s, choices: dir.Choices, stopped: dir.Stopped,
+		origins: map[string]*origin{}, secrets: map[string]string{}, isCopied: map[string]bool{},
 	}
-	if err != nil {
-		return nil, fmt.Errorf(`read the Compose files: %w; make "docker compose config" work in %s on the old host`,
-			err, labels[label+"project.working_dir"])
+	p.edited, p.override = dir.edits()
+	p.Volumes = map[string]Source{}
+	p.Files = map[string]File{".gitignore": {Content: []byte("*.env\n/files/\n" + recordName + "\n" + stampsDir + "/\n")}}
+	if err := p.readFiles(ctx, all[len(all)-1].Config.Labels); err != nil {
+		return nil, err
 	}
 	chosen, err := p.chooseContainers(all)
 	if err != nil {
 		return nil, err
 	}
 	if err := p.planStorage(ctx, chosen); err != nil {
+		return nil, err
+	}
+	if err := p.planUnmounted(ctx, all, chosen); err != nil {
 		return nil, err
 	}
 	for _, c := range chosen {
@@ -87,53 +108,29 @@ func (s Site) Plan(ctx context.Context, name string) (*Plan, error) {
 		return nil, err
 	}
 	p.planNetworks()
-	p.doc["name"] = name
+	p.declareVolumes()
+	sortItems(p.Items)
+	p.doc["name"] = dir.Project
 	// The anchors in extensions are resolved, and may have passwords.
 	maps.DeleteFunc(p.doc, func(key string, _ any) bool { return strings.HasPrefix(key, "x-") && key != "x-waypoint" })
 	content, err := yaml.Marshal(p.doc)
-	p.Files["compose.yaml"] = File{Content: content}
+	p.Files[composeName] = File{Content: content}
 	return &p.Plan, err
 }
 
-func (p *planner) warn(format string, args ...any) {
-	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
-}
-
-// chooseContainers returns one container of each service, sorted by service, and drops the services that have none.
-func (p *planner) chooseContainers(all []container) (chosen []container, err error) {
-	services := section(p.doc, "services")
-	byService := map[string]container{}
-	for _, c := range all {
-		slices.SortFunc(c.Mounts, func(a, b mount) int { return strings.Compare(a.Destination, b.Destination) })
-		name := c.service()
-		other := byService[name]
-		isKnown := section(services, name) != nil && c.Config.Labels[label+"oneoff"] != "True"
-		switch {
-		case !isKnown && c.State.Running:
-			return nil, errs.New(errs.Conflict, `container %.12s of %s is from "docker compose run", `+
-				"or its service is no longer in the Compose files: stop it, or add the service", c.ID, name)
-		case other.State.Running && c.State.Running && !slices.Equal(other.Mounts, c.Mounts):
-			return nil, errs.New(errs.Conflict, "each replica of %s has its own volumes: scale it to 1 first", name)
-		case isKnown && !other.State.Running:
-			byService[name] = c
-		}
+// readFiles reads the Compose files that the labels of a container name.
+func (p *planner) readFiles(ctx context.Context, labels map[string]string) error {
+	dir := labels[label+"project.working_dir"]
+	text, err := p.site.Shell.Run(ctx, configScript, p.site.Project, dir,
+		labels[label+"project.config_files"], labels[label+"project.environment_file"], p.choices.ProjectDir)
+	if err == nil {
+		err = yaml.Unmarshal([]byte(text), &p.doc)
 	}
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		c, exists := byService[name]
-		if !exists {
-			p.warn("%s has no container, so it is left out, with the volumes that only it has", name)
-			delete(services, name)
-			continue
-		}
-		if !c.State.Running {
-			p.warn("%s does not run on the old host, and will be started here", name)
-		}
-		chosen = append(chosen, c)
+	if err != nil {
+		return fmt.Errorf(`read the Compose files: %w; make "docker compose config" work in %s on the old host, `+
+			"or name their directory with -project-dir", err, cmp.Or(p.choices.ProjectDir, dir))
 	}
-	if len(chosen) == 0 {
-		return nil, errs.New(errs.NotFound, "no service of the Compose files has a container: start the project first")
-	}
-	return chosen, nil
+	return nil
 }
 
 func (p *planner) planService(ctx context.Context, c container) error {
@@ -160,7 +157,9 @@ func (p *planner) planService(ctx context.Context, c container) error {
 	for key, value := range c.Config.Labels {
 		replace(section(service, "labels"), key, literal(value))
 	}
-	return p.planMounts(service, c)
+	taken, err := p.planWritten(ctx, c)
+	service["volumes"] = append(p.planMounts(service, c), taken...)
+	return err
 }
 
 // replace changes an attribute only if it is set, so that the defaults of an image stay out of the file.
@@ -198,7 +197,7 @@ func (p *planner) planNetworks() {
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
 		network := section(networks, name)
 		if network["external"] == true {
-			p.warn("the containers of other projects in the network %s do not move", name)
+			p.account(newItem(KindNetwork, name), Left, "the containers of other projects in it do not move")
 		}
 		delete(network, "external")
 		delete(network, "name")

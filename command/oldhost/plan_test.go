@@ -43,12 +43,17 @@ func TestRulesNameDomains(t *testing.T) {
 }
 
 func TestDirectoriesShareVolumesOnlyIfTheyOverlap(t *testing.T) {
-	p := &planner{Plan: Plan{Volumes: map[string]string{}}}
-	for _, row := range [][2]string{
-		{"/a/data", "dir-data"}, {"/a/data", "dir-data"}, {"/a/data/x/data", "./data/x/data"}, {"/a/data2/data", "dir-data_2"},
+	p := &planner{Plan: Plan{Volumes: map[string]Source{}}}
+	for _, row := range []origin{
+		{path: "/a/data", kind: "d", place: place{volume: "dir-data"}},
+		{path: "/a/data", kind: "d", place: place{volume: "dir-data"}},
+		{path: "/a/data/x/data", kind: "d", place: place{volume: "dir-data", bind: "./data/x/data"}},
+		{path: "/a/data/x/key", kind: "f", place: place{volume: "dir-data", subpath: "x/key"}},
+		{path: "/a/data2/data", kind: "d", place: place{volume: "dir-data_2"}},
 	} {
-		if got, err := p.addDirectory(origin{path: row[0], volume: "dir-data"}); got != row[1] {
-			t.Errorf("%s is mounted as %q, want %q: %v", row[0], got, row[1], err)
+		o := &origin{path: row.path, kind: row.kind, volume: "dir-data"}
+		if err := p.choosePlace(t.Context(), o); o.place != row.place {
+			t.Errorf("%s is mounted as %+v, want %+v: %v", row.path, o.place, row.place, err)
 		}
 	}
 }

@@ -62,9 +62,12 @@ func Lock(ctx context.Context, conn *ssh.Conn, project string) (*ssh.Dialog, err
 type container struct {
 	ID, Image string
 	Created   time.Time
-	State     struct{ Running bool }
-	Mounts    []mount
-	Config    struct {
+	State     struct {
+		Running   bool
+		StartedAt time.Time
+	}
+	Mounts []mount
+	Config struct {
 		Image, User          string
 		Env, Cmd, Entrypoint []string
 		Labels               map[string]string
@@ -78,6 +81,8 @@ type mount struct {
 }
 
 func (c container) service() string { return c.Config.Labels[label+"service"] }
+
+func (c container) shortID() string { return fmt.Sprintf("%.12s", c.ID) }
 
 func (s Site) inspect(ctx context.Context, result any, kind string, names ...string) error {
 	text, err := s.Shell.Run(ctx, `docker "$@"`, append([]string{kind, "inspect"}, names...)...)
@@ -109,7 +114,7 @@ func (s Site) Running(ctx context.Context) (ids []string, err error) {
 	all, err := s.containers(ctx)
 	for _, c := range all {
 		if c.State.Running {
-			ids = append(ids, fmt.Sprintf("%.12s", c.ID))
+			ids = append(ids, c.shortID())
 		}
 	}
 	return ids, err
