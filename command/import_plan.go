@@ -67,7 +67,7 @@ func writePlan(w io.Writer, plan *oldhost.Plan) {
 		if line := title + ": " + item.Detail; len(line) <= width {
 			fmt.Fprintln(w, line)
 		} else {
-			fmt.Fprintf(w, "%s:\n%s\n", title, strings.TrimRight(output.Wrap(item.Detail, indent+"  ", width), "\n"))
+			fmt.Fprintf(w, "%s:\n%s", title, output.Wrap(item.Detail, indent+"  ", width))
 		}
 	}
 	if open := plan.OpenItems(); len(open) > 0 {

@@ -86,13 +86,32 @@ docker compose --project-name k8s0c4 --env-file .env up --detach
 mv /artifacts/x /data/coolify/applications/k8s0c4`
 
 func TestRunningSitesMoveIn(t *testing.T) {
+	l := startWithOldHost(t)
+	moveSites(l)
+	subtest(l, "by hand", fillBeforeFirstStart)
+}
+
+func TestSitesMoveInFromContainerdsStore(t *testing.T) {
+	l := startWithOldHost(t)
+	old := l.Machine("d")
+	old.Run("docker save --output=/var/tmp/sites.tar wordpress:6 mariadb:10.11")
+	installNewDocker(t, old)
+	wantAll(t, old.Run("docker load --input=/var/tmp/sites.tar && docker info"), "io.containerd.snapshotter.v1")
+	moveSites(l)
+}
+
+// startWithOldHost starts a cluster, and the machine d with Docker Compose beside it.
+func startWithOldHost(t *testing.T) *Lab {
 	l := Start(t, Ready)
 	l.Init()
 	l.Add(Ready, "d")
 	feed(l, "../docker-compose/bin/docker-compose", "install -D /dev/stdin /usr/local/lib/docker/cli-plugins/docker-compose")
+	return l
+}
+
+func moveSites(l *Lab) {
 	subtest(l, "WordPress", moveWordPress)
 	subtest(l, "Gitea", moveGitea)
-	subtest(l, "by hand", fillBeforeFirstStart)
 }
 
 // fillBeforeFirstStart follows the guide's steps for a directory that is too large to be sent with its project.
