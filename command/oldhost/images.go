@@ -24,7 +24,7 @@ func (p *planner) planImage(ctx context.Context, service mapping, c container) (
 	}
 	p.Images = append(p.Images, image)
 	if service["build"] != nil {
-		p.warn(`%s keeps the image that the old host has built: for a new version, add its sources and "build"`, c.service())
+		p.account(newItem(KindImage, c.service()), Moves, `it is the image that the old host has built: for a new version, add its sources and "build"`)
 	}
 	delete(service, "build")
 	service["image"] = image.Name
