@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -246,9 +247,17 @@ func (m *siteMove) callOut() string {
 // try runs the first command, visits a page of the trial, and leaves a stray file in one of its volumes.
 func (m *siteMove) try(page, volume string) {
 	l := m.lab
-	url := regexp.MustCompile(`http://\S*import-trial\S*/`).FindString(l.show(m.command()))
+	link := regexp.MustCompile(`http://\S*import-trial\S*`).FindString(l.show(m.command()))
+	url, _, _ := strings.Cut(link, "?")
+	client := newClient(l.Dial)
+	client.Jar, _ = cookiejar.New(nil) // It never fails.
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	_, err := request(l.t.Context(), client, http.MethodGet, url+page, "", http.StatusForbidden)
+	must.NoError(l.t, err)
+	_, err = request(l.t.Context(), client, http.MethodGet, link, "", http.StatusSeeOther)
+	must.NoError(l.t, err)
 	l.Until(time.Minute, func() error {
-		_, err := l.Get(url + page)
+		_, err := get(l.t.Context(), client, url+page)
 		return err
 	})
 	harness.Prints(l.t, m.exec("import-trial", "set -e; echo >"+volume+"/stray; "+m.callOut()), 0, "offline")
