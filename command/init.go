@@ -51,8 +51,9 @@ func initCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Create or check a project file, register the project",
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
-Compose files, Dockerfile, Procfile, package.json or index.html that is here, or else with an example
-app. It reports what "waypoint up" would
+Compose files, Dockerfile, Procfile, server or static site that is here, or else with an example app.
+For Django, Flask, FastAPI, Rails, Laravel, PHP, Next.js, Node.js and Go, it also writes a Dockerfile.
+It overwrites no file. It reports what "waypoint up" would
 refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can
 run. If Compose files have a mistake, it writes nothing.
 

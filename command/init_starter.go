@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/starter"
 )
@@ -16,9 +17,8 @@ func (opts *initFlags) writeStarter(env *cli.Env) (*findings, error) {
 	if err != nil {
 		return nil, err
 	}
-	if project.Dockerfile != "" {
-		err := opts.write(env, env.Path("Dockerfile"), project.Dockerfile, "to build and serve the site.")
-		if err != nil {
+	for _, file := range project.Files {
+		if err := opts.write(env, env.Path(file.Name), file.Text, file.About); err != nil {
 			return nil, err
 		}
 	}
@@ -27,7 +27,7 @@ func (opts *initFlags) writeStarter(env *cli.Env) (*findings, error) {
 		return nil, err
 	}
 	for _, warning := range project.Warnings {
-		fmt.Fprintf(env.Stderr, "Warning: %s\n", warning)
+		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(warning))
 	}
 	return opts.checkFile(env, path)
 }

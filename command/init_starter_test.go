@@ -10,6 +10,8 @@ import (
 func TestInitWritesValidProjectsForSources(t *testing.T) {
 	for _, c := range []struct{ file, text, want string }{
 		{"index.html", "", "with a static site"},
+		{"artisan", "", "with a Laravel app"},
+		{"app.py", "app = Flask(__name__)", ".dockerignore to keep secrets"},
 		{"Procfile", "web: a\nworker: b\nrelease: c", "project shop with web, worker."},
 		{"package.json", `{"scripts": {"start": "node ."}}`, "with a Node.js app"},
 		{"package.json", `{"scripts": {"build": "astro build"}}`, "Dockerfile to build and serve"},

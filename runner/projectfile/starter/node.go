@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
 	"strings"
@@ -28,42 +29,140 @@ func (s scripts) startsServer() bool {
 	return s.Start != "" && !development.MatchString(s.Start)
 }
 
-func (s sources) fromPackage() (*Project, error) {
+// scripts reads the package.json, if there is one.
+func (s sources) scripts() (scripts, error) {
+	if !s.has("package.json") {
+		return scripts{}, nil
+	}
 	text, err := s.read("package.json")
 	if err != nil {
-		return nil, err
+		return scripts{}, err
 	}
 	var manifest struct {
 		Scripts scripts `json:"scripts"`
 	}
 	if err := json.Unmarshal(text, &manifest); err != nil {
-		return nil, errs.New(errs.Invalid, "package.json has a mistake: %w", err)
+		return scripts{}, errs.New(errs.Invalid, "package.json has a mistake: %w", err)
 	}
-	hasServer := manifest.Scripts.startsServer() || s.has("server.js")
-	if !hasServer {
-		if output := s.siteOutput(manifest.Scripts.Build); output != "" {
-			return s.builtSite(output)
-		}
-		// Beside another server, the package only builds its assets.
-		if err := s.refuseServer(); err != nil {
-			return nil, err
-		}
-		if s.has("index.html") && manifest.Scripts == (scripts{}) {
-			return s.staticSite()
-		}
-	}
-	project, err := s.withBuildpacks("with a Node.js app, which buildpacks build.", app{Name: s.name})
-	// Without a script, Heroku's buildpack starts server.js or index.js.
-	if !hasServer && !s.has("index.js") {
-		project.Warnings = append(project.Warnings,
-			`package.json does not say how to run the app in production: let its script "start" do that`)
-	}
-	return project, err
+	return manifest.Scripts, nil
 }
 
-// siteOutput returns the directory to which a build script writes a static site by default, or "" if that is unknown.
-func (s sources) siteOutput(build string) string {
+// packageManager returns the command that installs the dependencies, and the program that runs scripts.
+func (s sources) packageManager() (install, program string) {
 	switch {
+	case s.has(pnpmLock):
+		return "corepack enable && pnpm install --frozen-lockfile", "pnpm"
+	case s.has(yarnLock):
+		return "corepack enable && yarn install", "yarn"
+	case s.has(npmLock):
+		return "npm ci", "npm"
+	}
+	return "npm install", "npm"
+}
+
+func (s sources) buildCommand() string {
+	install, program := s.packageManager()
+	return install + " && " + program + " run build"
+}
+
+func findNext(s sources) string {
+	if strings.Contains(s.npm.Build, "next build") && s.siteOutput() == "" {
+		return "package.json"
+	}
+	return ""
+}
+
+func findNode(s sources) string {
+	if s.nodeCommand() == nil {
+		return ""
+	}
+	return "package.json"
+}
+
+// nodeCommand returns the command that starts a server in Node.js, or nil.
+func (s sources) nodeCommand() []string {
+	_, program := s.packageManager()
+	switch {
+	case !s.has("package.json") || s.exportsNext():
+		return nil
+	case s.mentions(`"start:prod"\s*:`, "package.json"):
+		return []string{program, "run", "start:prod"}
+	case s.npm.startsServer():
+		return []string{program, "start"}
+	case s.has("server.js"):
+		return []string{"node", "server.js"}
+	case strings.Contains(s.npm.Build, "nuxt build"):
+		return []string{"node", ".output/server/index.mjs"}
+	case s.mentions(`@sveltejs/adapter-node`, "package.json"):
+		return []string{"node", "build"}
+	}
+	if file, _ := s.search(`\.listen\(`, "index.js", "app.js"); file != "" {
+		return []string{"node", file}
+	}
+	return nil
+}
+
+func (s sources) exportsNext() bool {
+	return s.mentions(`output: *["']export["']`, s.glob("next.config.*")...)
+}
+
+func planNext(v *server) error {
+	command := v.src.nodeCommand()
+	if command == nil {
+		command = []string{"npx", "next", "start"}
+	}
+	v.Ignored = []string{".next"}
+	v.installNode(command)
+	return nil
+}
+
+func planNode(v *server) error {
+	v.installNode(v.src.nodeCommand())
+	v.findFixedPort(`(?:\.listen\(|(?:const|let|var) (?:port|PORT) *= *)([1-9]\d{1,3})\b`)
+	return nil
+}
+
+func (v *server) installNode(command []string) {
+	const prismaSchema = "prisma/schema.prisma"
+	v.Version = cmp.Or(v.src.value(`^v?(\d+)`, ".nvmrc", ".node-version"), v.src.value(`"node": *"[~^]?(\d+)`, "package.json"), "24")
+	v.User = "node"
+	v.Command = list(command)
+	install, program := v.src.packageManager()
+	build := []string{install}
+	if v.src.has(prismaSchema) {
+		build = append(build, "DATABASE_URL=file:unused npx prisma generate")
+	}
+	if v.src.npm.Build != "" {
+		build = append(build, program+" run build")
+	}
+	v.run(append(build, "rm -rf ~/.npm", "chown -R node:node .")...)
+
+	v.findUploads()
+	if v.OwnDockerfile != "" { // Such images seldom have the tools for migrations.
+		v.findDatabases()
+		return
+	}
+	if script := v.src.value(`"((?:db:)?migrate)"\s*:`, "package.json"); script != "" {
+		v.Migration = []string{program, "run", script}
+	}
+	if v.src.has(prismaSchema) { // A script would rather run "migrate dev", which may reset the database.
+		v.Migration = []string{"npx", "prisma", "migrate", "deploy"}
+	}
+	if !v.src.mentions(`"sqlite"`, prismaSchema) || v.src.mentions(`"file:`, prismaSchema) {
+		v.findDatabases()
+		return
+	}
+	v.usesDataDir = true
+	v.Env["DATABASE_URL"] = `"file:/data/app.db"`
+	v.moved = map[string]string{"dev.db": "app.db", "prisma/dev.db": "app.db"}
+}
+
+// siteOutput returns the directory to which the build script writes a static site by default, or "" if that is unknown.
+func (s sources) siteOutput() string {
+	build := s.npm.Build
+	switch {
+	case s.exportsNext():
+		return "out"
 	case strings.Contains(build, "react-scripts build"):
 		return "build"
 	case regexp.MustCompile(`(parcel|vue-cli-service|astro) build`).MatchString(build):
@@ -76,19 +175,10 @@ func (s sources) siteOutput(build string) string {
 
 // builtSite uses a Dockerfile, so that runners need no Node.js, and only the build's output gets into the image.
 func (s sources) builtSite(output string) (*Project, error) {
-	build := "npm install && npm run build"
-	switch {
-	case s.has(pnpmLock):
-		build = "corepack enable && pnpm install --frozen-lockfile && pnpm run build"
-	case s.has(yarnLock):
-		build = "corepack enable && yarn install && yarn run build"
-	case s.has(npmLock):
-		build = "npm ci && npm run build"
-	}
-	dockerfile, err := render(dockerfileTemplate, map[string]string{"Build": build, "Output": output})
+	dockerfile, err := render("site.Dockerfile", map[string]string{"Build": s.buildCommand(), "Output": output})
 	return &Project{
-		Text:       projectfile.DockerTemplate(s.name, s.name, "Dockerfile"),
-		About:      `with a static site. It publishes what the script "build" writes to ` + output + "/.",
-		Dockerfile: dockerfile,
+		Text:  projectfile.DockerTemplate(s.name, s.name, "Dockerfile"),
+		About: `with a static site. It publishes what the script "build" writes to ` + output + "/.",
+		Files: []File{{Name: "Dockerfile", Text: dockerfile, About: "to build and serve the site."}},
 	}, err
 }

@@ -3,101 +3,109 @@
 package starter
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
+	"path"
+	"strconv"
 	"strings"
 	"text/template"
 
-	"waypoint/errs"
-	"waypoint/internal/textfile"
 	"waypoint/runner/projectfile"
 )
 
-// maxManifest is the size of the largest Procfile or package.json, in bytes.
-const maxManifest = 1 << 20
-
-var (
-	//go:embed buildpacks.hcl.tmpl
-	buildpacksTemplate string
-	//go:embed static.hcl.tmpl
-	staticTemplate string
-	//go:embed Dockerfile.tmpl
-	dockerfileTemplate string
-)
+//go:embed templates
+var templates embed.FS
 
 // Project is a proposal for a directory.
 type Project struct {
-	Text       string   // the project file
-	About      string   // ends the sentence "Wrote PATH ..."
-	Dockerfile string   // the text of a new Dockerfile that the project needs, or empty
-	Warnings   []string // what the user should look at before deploying
+	Text     string   // the project file
+	About    string   // ends the sentence "Wrote PATH ..."
+	Files    []File   // the other files that the project needs, and that do not exist yet
+	Warnings []string // what the user should look at before deploying
 }
 
-// For proposes a project with the given name, which must be valid. Without any sources that it knows, it proposes an
-// example app. The error has the kind errs.Invalid if a Procfile or package.json has a mistake, or if nothing says how
-// to build a server.
+// File is a new file beside the project file.
+type File struct {
+	Name  string
+	Text  string
+	About string // ends the sentence "Wrote PATH ..."
+}
+
+// For proposes a project with the given name, which must be valid. Without any sources, it proposes an example app.
+// The error has the kind errs.Invalid if a Procfile or package.json has a mistake, or if nothing says how to build the
+// sources.
 func For(dir, name string) (*Project, error) {
-	s := sources{dir: dir, name: name}
-	if dockerfile := projectfile.FindDockerfile(dir); dockerfile != "" {
-		about := "with an app that is built from the " + dockerfile + "."
-		text := projectfile.DockerTemplate(name, name, dockerfile)
-		return &Project{Text: text, About: about, Warnings: s.storageWarnings()}, nil
-	}
-	if s.has("Procfile") {
+	s := listSources(dir, name)
+	dockerfile := projectfile.FindDockerfile(dir)
+	if dockerfile == "" && s.has("Procfile") {
 		return s.fromProcfile()
 	}
-	if s.has("package.json") {
-		return s.fromPackage()
+	var err error
+	s.npm, err = s.scripts()
+	if dockerfile != "" { // It may not need the package.json.
+		return s.fromDockerfile(dockerfile)
 	}
-	if err := s.refuseServer(); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	if s.has("index.html") {
+	var project *Project
+	found := s.recognize()
+	switch {
+	case len(found) > 0 && found[0].plan != nil:
+		project, err = s.fromServer(found[0], "")
+		found = found[1:]
+	case s.siteOutput() != "":
+		project, err = s.builtSite(s.siteOutput())
+	case len(found) > 0:
+		err = unsure(found[0].String())
+	default:
+		project, err = s.withoutServer()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range found {
+		project.Warnings = append(project.Warnings, other.String()+", which the project does not start")
+	}
+	return project, nil
+}
+
+func (s sources) fromDockerfile(dockerfile string) (*Project, error) {
+	if found := s.recognize(); len(found) > 0 && found[0].plan != nil {
+		return s.fromServer(found[0], dockerfile)
+	}
+	about := "with an app that is built from the " + dockerfile + "."
+	text := projectfile.DockerTemplate(s.name, s.name, dockerfile)
+	return &Project{Text: text, About: about, Warnings: s.storageWarnings()}, nil
+}
+
+// withoutServer proposes a project for a directory that fits no recognizer.
+func (s sources) withoutServer() (*Project, error) {
+	if s.has("index.html") && s.npm == (scripts{}) {
+		if file := anyOf("server.js", "*/server.js", "*/manage.py", "*/requirements.txt", "*/go.mod")(s); file != "" {
+			return nil, unsure(file + " belongs to a server")
+		}
 		return s.staticSite()
 	}
+	if s.has("package.json") {
+		project, err := s.withBuildpacks("with a Node.js app, which buildpacks build.", app{Name: s.name})
+		if !s.has("index.js") { // Without a script, Heroku's buildpack starts that file.
+			project.Warnings = append(project.Warnings,
+				`package.json does not say how to run the app in production: let its script "start" do that`)
+		}
+		return project, err
+	}
+	if code := s.code(); len(code) > 0 {
+		return nil, unsure(fmt.Sprintf("%q belongs to a program", code[0]))
+	}
 	const about = "with a working example app. Edit it for your own."
-	return &Project{Text: projectfile.Template(name, name), About: about}, nil
-}
-
-// refuseServer returns an error if the directory has the sources of a server, which must not become a static site.
-func (s sources) refuseServer() error {
-	kind, file := s.server()
-	if kind == "" {
-		return nil
-	}
-	return errs.New(errs.Invalid, "%s belongs to an app in %s, but nothing says how to build and start it: "+
-		`add a Dockerfile, or a Procfile with the line "web: COMMAND", and run "waypoint init" again`, file, kind)
-}
-
-// sources is the directory of a new project.
-type sources struct {
-	dir  string
-	name string // of the project
-}
-
-// has reports whether any of the files exists.
-func (s sources) has(files ...string) bool {
-	return slices.ContainsFunc(files, func(file string) bool {
-		info, err := os.Stat(filepath.Join(s.dir, file))
-		return err == nil && info.Mode().IsRegular()
-	})
-}
-
-func (s sources) read(file string) ([]byte, error) {
-	text, err := textfile.ReadRegular(filepath.Join(s.dir, file), maxManifest)
-	if err != nil {
-		return nil, errs.New(errs.Invalid, "read %s: %w", file, err)
-	}
-	return text, nil
+	return &Project{Text: projectfile.Template(s.name, s.name), About: about}, nil
 }
 
 // staticSite serves the directory with Caddy. The builder "files" dates all files to 1970, which Caddy takes for no
 // date. nginx would send that date, and browsers would keep the pages of earlier deployments.
 func (s sources) staticSite() (*Project, error) {
-	text, err := render(staticTemplate, s.name)
+	text, err := render("static.hcl", s.name)
 	const about = `with a static site. It publishes all files in this directory, except for those that "ignore" lists.`
 	return &Project{Text: text, About: about}, err
 }
@@ -111,7 +119,7 @@ type app struct {
 }
 
 func (s sources) withBuildpacks(about string, apps ...app) (*Project, error) {
-	text, err := render(buildpacksTemplate, map[string]any{"Name": s.name, "Apps": apps})
+	text, err := render("buildpacks.hcl", map[string]any{"Name": s.name, "Apps": apps})
 	project := &Project{Text: text, About: about, Warnings: s.storageWarnings()}
 	if s.has("package.json") && !s.has(npmLock, yarnLock, pnpmLock) {
 		project.Warnings = append(project.Warnings,
@@ -124,12 +132,22 @@ func (s sources) withBuildpacks(about string, apps ...app) (*Project, error) {
 	return project, err
 }
 
-func render(source string, data any) (string, error) {
-	parsed, err := template.New("").Parse(source)
+// list writes plain words as a list of HCL or JSON.
+func list(words []string) string {
+	var quoted []string
+	for _, word := range words {
+		quoted = append(quoted, strconv.Quote(word))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
+
+func render(name string, data any) (string, error) {
+	functions := template.FuncMap{"list": list, "flat": flat, "dir": path.Dir}
+	parsed, err := template.New("").Funcs(functions).ParseFS(templates, "templates/*")
 	if err != nil {
 		return "", fmt.Errorf("parse the template of a new project: %w", err)
 	}
 	var text strings.Builder
-	err = parsed.Execute(&text, data)
+	err = parsed.ExecuteTemplate(&text, name+".tmpl", data)
 	return text.String(), err
 }

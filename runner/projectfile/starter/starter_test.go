@@ -47,8 +47,9 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 		"Dockerfile":       {files{"Dockerfile": "", "Procfile": "?", "index.html": ""}, "docker", "", ""},
 		"page":             {files{"index.html": ""}, "files", "", ""},
 		"page with tools":  {files{"index.html": "", "package.json": "\ufeff{}"}, "files", "", ""},
-		"page of a server": {files{"index.html": "", "package.json": server, npmLock: ""}, "pack", "", ""},
-		"server.js":        {files{"index.html": "", "package.json": "{}", "server.js": ""}, "pack", "", "lock file"},
+		"page of a server": {files{"index.html": "", "package.json": server, npmLock: ""}, "docker", "npm ci && npm run build", ""},
+		"server.js":        {files{"index.html": "", "package.json": "{}", "server.js": ""}, "docker", `["node", "server.js"]`, ""},
+		"index.js":         {files{"package.json": "{}", "index.js": ""}, "pack", "", "lock file"},
 		"Procfile":         {files{"index.html": "", "Procfile": "web: x", ".env": ""}, "pack", "", ".env stays out"},
 		"Vite":             {files{"index.html": "", "package.json": vite, pnpmLock: ""}, "docker", "pnpm run build", ""},
 		"SvelteKit":        {files{"package.json": vite, yarnLock: ""}, "pack", "", `script "start"`},
@@ -64,7 +65,7 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 			_, uses, _ := strings.Cut(project.Text, `  use "`)
 			builder, _, _ := strings.Cut(uses, `"`)
 			matches := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
-			if builder != c.builder || !matches(project.Dockerfile, c.dockerfile) || !matches(strings.Join(project.Warnings, "\n"), c.warning) {
+			if builder != c.builder || !matches(textOf(project, "Dockerfile"), c.dockerfile) || !matches(strings.Join(project.Warnings, "\n"), c.warning) {
 				t.Errorf("got %+v", project)
 			}
 		})
@@ -75,8 +76,10 @@ func TestServersBecomeNeitherSitesNorExamples(t *testing.T) {
 	for want, sources := range map[string]files{
 		"requirements.txt belongs to an app in Python": {"index.html": "", "requirements.txt": "flask", "app.py": ""},
 		"manage.py belongs to an app in Django":        {"requirements.txt": "Django", "manage.py": ""},
-		"artisan belongs to an app in Laravel":         {"artisan": "", "package.json": `{"scripts": {"build": "vite build"}}`},
-		"index.php belongs to an app in PHP":           {"index.php": "", "index.html": "", "package.json": "{}"},
+		"mail.php belongs to an app in PHP":            {"mail.php": "", "index.html": "", "package.json": "{}"},
+		"server.js belongs to a server":                {"server.js": "", "index.html": ""},
+		`"api/app.py" belongs to a program`:            {"api/app.py": "app = Flask(__name__)", "api/requirements.txt": ""},
+		"the programs cmd/a, cmd/b":                    {"go.mod": "", "cmd/a/a.go": "package main", "cmd/b/b.go": "package main"},
 		"shop.csproj belongs to an app in .NET":        {"shop.csproj": ""},
 	} {
 		if _, _, err := propose(t, sources); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {

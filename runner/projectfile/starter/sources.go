@@ -1,0 +1,123 @@
+package starter
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/internal/textfile"
+)
+
+const (
+	maxText    = 1 << 20 // the size of the largest file that is read, in bytes
+	maxDepth   = 4       // the most parts that a listed path has
+	maxEntries = 5000    // the number of listed paths after which no further directory is read
+)
+
+var (
+	// plainPath matches a relative path that needs no quoting in a shell, a Dockerfile or a project file.
+	plainPath = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
+	// unlisted matches the names of what does not belong to the running app's own code or data.
+	unlisted    = regexp.MustCompile(`^(\..*|node_modules|vendor|v?env|__pycache__|tmp|tests?|testdata|test_.*|.*_test\.go)$`)
+	commentLine = regexp.MustCompile(`(?m)^[ \t]*(#|// ).*$`)
+)
+
+// sources is the directory of a new project.
+type sources struct {
+	dir   string
+	name  string   // of the project
+	files []string // with slashes, those nearest to the top first
+	dirs  []string // likewise
+	npm   scripts
+}
+
+func listSources(dir, name string) sources {
+	s := sources{dir: dir, name: name, dirs: []string{"."}}
+	for i := 0; i < len(s.dirs) && len(s.files)+len(s.dirs) < maxEntries; i++ {
+		parent := s.dirs[i]
+		if isUploads(parent) || strings.Count(parent, "/")+1 >= maxDepth {
+			continue
+		}
+		entries, _ := os.ReadDir(filepath.Join(dir, parent)) // The build reports a directory that it cannot read.
+		for _, entry := range entries {
+			switch {
+			case unlisted.MatchString(entry.Name()):
+			case entry.IsDir():
+				s.dirs = append(s.dirs, path.Join(parent, entry.Name()))
+			case entry.Type().IsRegular():
+				s.files = append(s.files, path.Join(parent, entry.Name()))
+			}
+		}
+	}
+	return s
+}
+
+// has reports whether any of the files exists.
+func (s sources) has(files ...string) bool {
+	return slices.ContainsFunc(files, func(file string) bool {
+		info, err := os.Stat(filepath.Join(s.dir, file))
+		return err == nil && info.Mode().IsRegular()
+	})
+}
+
+// glob returns the files that match the patterns.
+func (s sources) glob(patterns ...string) (files []string) {
+	for _, pattern := range patterns {
+		matches, _ := fs.Glob(os.DirFS(s.dir), pattern) // The patterns are valid.
+		files = append(files, matches...)
+	}
+	return slices.DeleteFunc(files, func(file string) bool { return !s.has(file) })
+}
+
+// withExtension returns the listed files that have one of the extensions.
+func (s sources) withExtension(extensions ...string) []string {
+	isOther := func(file string) bool { return !slices.Contains(extensions, path.Ext(file)) }
+	return slices.DeleteFunc(slices.Clone(s.files), isOther)
+}
+
+// code returns the listed files in which servers are programmed.
+func (s sources) code() []string {
+	return s.withExtension(".py", ".rb", ".php", ".go", ".js", ".mjs", ".cjs", ".ts", ".tsx", ".rs", ".java", ".ex", ".cs")
+}
+
+func (s sources) read(file string) ([]byte, error) {
+	text, err := textfile.ReadRegular(filepath.Join(s.dir, file), maxText)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "read %s: %w", file, err)
+	}
+	return text, nil
+}
+
+// text returns a file without its lines of comments. A file that is missing or too large is empty.
+func (s sources) text(file string) string {
+	text, _ := s.read(file)
+	return commentLine.ReplaceAllString(string(text), "")
+}
+
+// search returns the first of the files in which a regular expression matches, and the last group of that match.
+func (s sources) search(expression string, files ...string) (file, group string) {
+	compiled := regexp.MustCompile(expression)
+	for _, file := range files {
+		if match := compiled.FindStringSubmatch(s.text(file)); match != nil {
+			return file, match[len(match)-1]
+		}
+	}
+	return "", ""
+}
+
+// value is like search, and returns only the group.
+func (s sources) value(expression string, files ...string) string {
+	_, group := s.search(expression, files...)
+	return group
+}
+
+// mentions reports whether a regular expression matches in any of the files.
+func (s sources) mentions(expression string, files ...string) bool {
+	file, _ := s.search(expression, files...)
+	return file != ""
+}
