@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"waypoint/api/jobpb"
+	"waypoint/api/uploadpb"
+	"waypoint/errs"
 	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -16,6 +18,7 @@ import (
 // sentMounts says what the apps of a project need of the directory that is sent to a runner.
 type sentMounts struct {
 	needed      []string      // the absolute paths of files that are sent even if they are ignored
+	files       []string      // the single files that apps mount, relative to the directory
 	directories []plugin.Data // the directories that become volumes
 }
 
@@ -27,6 +30,7 @@ func sentMountsOf(project *projectfile.Project) (sentMounts, error) {
 	durability := runner.DurabilityOf(project, plugins)
 	mounts := sentMounts{needed: project.Needs, directories: runner.WrittenDirectories(durability)}
 	for _, lasting := range durability {
+		mounts.files = append(mounts.files, lasting.FilePaths...)
 		for _, file := range lasting.Files {
 			// One file of an ignored directory would make its volume look filled.
 			if !slices.ContainsFunc(mounts.directories, func(d plugin.Data) bool { return d.Contains(file.Source) }) {
@@ -35,6 +39,24 @@ func sentMountsOf(project *projectfile.Project) (sentMounts, error) {
 		}
 	}
 	return mounts, nil
+}
+
+// checkSent refuses a mounted file that is not sent, because the runner would take it for an empty directory.
+func (m sentMounts) checkSent(operation jobpb.Operation, sent []*uploadpb.File) error {
+	if operation != jobpb.Operation_OPERATION_UP && operation != jobpb.Operation_OPERATION_DEPLOY {
+		return nil
+	}
+	for _, file := range slices.Sorted(slices.Values(m.files)) {
+		// The path can lead through a link, which is sent as such.
+		leadsThere := func(f *uploadpb.File) bool {
+			return f.GetPath() == file || (f.GetTarget() != "" && strings.HasPrefix(file, f.GetPath()+"/"))
+		}
+		if !slices.ContainsFunc(sent, leadsThere) {
+			return errs.New(errs.Invalid, `an app mounts the file ./%s, which is ignored and so is not sent: `+
+				`if the app only reads it, stop ignoring it and mount it with ":ro"; %s`, file, plugin.SubpathRemedy)
+		}
+	}
+	return nil
 }
 
 // explainTooLarge adds to the error for a directory that is too large how its data reaches the cluster.

@@ -80,6 +80,9 @@ func (opts *jobFlags) sendFolder(
 		return err
 	}
 	defer from.Close()
+	if err := opts.mounts.checkSent(spec.GetOperation(), from.Files); err != nil {
+		return err
+	}
 	if len(from.Needed) > 0 && !opts.conn.JSON {
 		fmt.Fprintf(env.Stderr, "Sending ignored files too, because the project reads them: %s\n",
 			output.Escape(strings.Join(from.Needed, ", ")))

@@ -29,7 +29,7 @@ func CopyBoundFiles(project *projectfile.Project, table *plugin.Table, keepsDire
 				project.Warnings = append(project.Warnings, hclfile.Mistake{
 					Position: hclfile.Position{File: filepath.Base(project.Path)},
 					Message: "app " + app.Name + ": instances get a copy of ./" + bound.Source +
-						`, and their changes are lost: add ":ro", or mount a directory`,
+						`, and their changes are lost: add ":ro", or mount a directory; ` + plugin.SubpathRemedy,
 				})
 			}
 		}

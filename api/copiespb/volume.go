@@ -24,8 +24,21 @@ func SnapshotPath(id, snapshotID string) string { return Path(id) + "." + snapsh
 // MaxSubpaths is how many subpaths a volume can have.
 const MaxSubpaths = 128
 
-// SubpathID names a directory in a volume, as an ID names a snapshot.
+// boundPrefix begins the ID of a bound subpath.
+const boundPrefix = "bound-"
+
+// IsBoundSubpath reports whether containers get a subpath as a bind, so that it can also be a regular file. Such a
+// subpath begins with a slash. Machines before release 0.5, which would not find these containers, cannot open it.
+func IsBoundSubpath(subpath string) bool { return strings.HasPrefix(subpath, "/") }
+
+// IsBindOf reports whether the source of a bind is a subpath of the volume with this ID.
+func IsBindOf(id, source string) bool { return strings.HasPrefix(source, Path(id)+"."+boundPrefix) }
+
+// SubpathID names a file or a directory in a volume, as an ID names a snapshot.
 func SubpathID(subpath string) string {
+	if IsBoundSubpath(subpath) {
+		return boundPrefix + SubpathID("."+subpath)
+	}
 	sum := sha256.Sum256([]byte(subpath))
 	return fmt.Sprintf("dir-%x", sum[:16])
 }

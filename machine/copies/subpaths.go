@@ -44,7 +44,7 @@ func (k *subpathKeeper) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// show shows each subpath that is a directory now, and hides the others.
+// show shows each subpath that can be mounted now, and hides the others.
 func (k *subpathKeeper) show() (shown []*copiespb.Subpath) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,34 +71,53 @@ func (p paths) isSubpath(name string) bool {
 	return target == p.mountPoint(name) || errors.Is(err, fs.ErrNotExist)
 }
 
-// addSubpath makes copiespb.PathOfSubpath lead to the directory that a volume has at a subpath now. After an error that
+// addSubpath makes copiespb.PathOfSubpath lead to what a volume has at a subpath now. After an error that
 // path is missing. It is a link, so that no container gets the empty mount point.
 func (p paths) addSubpath(id, subpath string) error {
 	subpathID := copiespb.SubpathID(subpath)
 	name := id + "." + subpathID
-	dir, err := openWithoutLinks(filepath.Join(string(p), id), subpath)
+	opened, err := openWithoutLinks(filepath.Join(string(p), id), strings.TrimPrefix(subpath, "/"))
 	if err != nil {
 		return errors.Join(err, p.removeSubpath(name))
 	}
-	defer dir.Close()
-	if leadsTo(filepath.Join(string(p), name), dir) {
+	defer opened.Close()
+	if leadsTo(filepath.Join(string(p), name), opened) {
 		return nil
 	}
 	if err := p.removeSubpath(name); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(p.mountPoint(name), 0o700); err != nil {
+	if err := makeMountPoint(p.mountPoint(name), opened, copiespb.IsBoundSubpath(subpath)); err != nil {
 		return err
 	}
-	if err := bindMount(dir, p.mountPoint(name)); err != nil {
+	if err := bindMount(opened, p.mountPoint(name)); err != nil {
 		return err
 	}
 	return p.add(id, subpathID, p.mountPoint(name))
 }
 
-func leadsTo(path string, dir *os.File) bool {
+// makeMountPoint creates an empty directory or file, on which an open one can be mounted.
+func makeMountPoint(path string, opened *os.File, mayBeFile bool) error {
+	info, err := opened.Stat()
+	switch {
+	case err != nil:
+		return err
+	case info.IsDir():
+		return os.MkdirAll(path, 0o700)
+	case !mayBeFile:
+		return errors.New("not a directory")
+	case !info.Mode().IsRegular():
+		return errors.New("neither a regular file nor a directory")
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(path, nil, 0o600)
+}
+
+func leadsTo(path string, opened *os.File) bool {
 	shown, shownErr := os.Stat(path)
-	wanted, wantedErr := dir.Stat()
+	wanted, wantedErr := opened.Stat()
 	return shownErr == nil && wantedErr == nil && os.SameFile(shown, wanted)
 }
 

@@ -85,7 +85,7 @@ func (e Engine) StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Du
 	// long as another one runs, and a single look could miss both.
 	const looks = 2
 	for emptyLooks := 0; emptyLooks < looks; {
-		stopped, err := stopRunning(ctx, engine, v.Source(), grace)
+		stopped, err := stopRunning(ctx, engine, v, grace)
 		if err != nil {
 			return fmt.Errorf("stop the containers of volume %s: %w", v.GetName(), err)
 		}
@@ -97,15 +97,14 @@ func (e Engine) StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Du
 	return nil
 }
 
-// isOfSource reports whether a mount is of a volume with copies. Source is the name of its Docker volume, with which
-// the names of the Docker volumes for its subdirectories begin.
-func isOfSource(m container.MountPoint, source string) bool {
-	return m.Name == source || strings.HasPrefix(m.Name, source+".")
+// isOfVolume reports whether a mount is of a volume with copies, or of one of its subpaths.
+func isOfVolume(m container.MountPoint, v *copiespb.Volume) bool {
+	return m.Name == v.Source() || strings.HasPrefix(m.Name, v.Source()+".") || copiespb.IsBindOf(v.GetId(), m.Source)
 }
 
 // stopRunning stops the containers that run with a volume now, and returns their number.
-func stopRunning(ctx context.Context, engine *client.Client, source string, grace time.Duration) (int, error) {
-	isOwn := func(m container.MountPoint) bool { return isOfSource(m, source) }
+func stopRunning(ctx context.Context, engine *client.Client, v *copiespb.Volume, grace time.Duration) (int, error) {
+	isOwn := func(m container.MountPoint) bool { return isOfVolume(m, v) }
 	listed, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return 0, err

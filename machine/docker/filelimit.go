@@ -31,7 +31,7 @@ func (e Engine) LimitFiles(ctx context.Context, v *copiespb.Volume, bytes uint64
 	if err != nil {
 		return fmt.Errorf("list the containers of volume %s: %w", v.GetName(), err)
 	}
-	writes := func(m container.MountPoint) bool { return m.RW && isOfSource(m, v.Source()) }
+	writes := func(m container.MountPoint) bool { return m.RW && isOfVolume(m, v) }
 	for _, c := range listed.Items {
 		if slices.ContainsFunc(c.Mounts, writes) {
 			err = errors.Join(err, limitContainer(ctx, engine, c.ID, bytes))

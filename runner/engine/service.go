@@ -51,7 +51,7 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 // are as they were planned.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return plannedMounts(withoutEntrypointMounts(c.Mounts))
+		return plannedMounts(withoutEntrypointMounts(c.Mounts), s.Spec.Labels)
 	}
 	return nil
 }

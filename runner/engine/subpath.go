@@ -37,10 +37,13 @@ func HasUnsecuredSubpaths(s *Service) bool {
 	})
 }
 
-// SecureSubpaths secures the mounts of a stopped service. It returns an error if one of its subpaths is no directory.
+// SecureSubpaths secures the mounts of a stopped service. It returns an error if one of its subpaths is missing.
 func SecureSubpaths(ctx context.Context, s *Service, copies plugin.Copies) error {
 	secured := map[string]mount.Mount{} // by target
 	for _, m := range s.Mounts() {
+		if _, err := awaitBound(ctx, m, copies); err != nil {
+			return err
+		}
 		id, subpath, found := unsecuredSubpath(m)
 		if !found {
 			continue
@@ -78,10 +81,14 @@ func securedMount(m mount.Mount, shown string) mount.Mount {
 	return m
 }
 
-// plannedMounts returns mounts as they were before they were secured.
-func plannedMounts(mounts []mount.Mount) []mount.Mount {
+// plannedMounts returns the mounts of the service with these labels as they were before they were secured or bound.
+func plannedMounts(mounts []mount.Mount, labels map[string]string) []mount.Mount {
 	planned := slices.Clone(mounts)
+	replaced := replacedByBinds(labels)
 	for at, m := range mounts {
+		if original, found := replaced[m.Target]; found {
+			planned[at] = original
+		}
 		if id, _ := CopiesOf(m); id != "" && m.VolumeOptions.Labels[labelPlanned] != "" {
 			m.Source = strings.TrimSuffix(m.Source, securedSuffix)
 			planned[at] = WithCopies(m, id, m.VolumeOptions.Labels[labelPlanned])

@@ -85,12 +85,18 @@ type Durability struct {
 	Tied, MachinePaths bool
 	// Files are the small text files of the project that the app mounts.
 	Files []BoundFile
+	// FilePaths has all single files of the project that the app mounts, in the form of Data.Dir.
+	FilePaths []string
 	// ImageVolumes is how the names of the volumes that the image declares begin. It is empty if they keep no data.
 	ImageVolumes string
 	// Command, which begins with the entrypoint, and Env can tell when the app writes its data.
 	Command []string
 	Env     map[string]string
 }
+
+// SubpathRemedy tells users how an app keeps its changes to a single file.
+const SubpathRemedy = `to keep an app's changes to a single file, put it into a volume with "waypoint volume cp", ` +
+	`and mount it with volume_subpaths ("subpath" in a Compose file)`
 
 // Data is a volume or a directory to which an app writes.
 type Data struct {

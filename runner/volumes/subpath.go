@@ -23,6 +23,10 @@ func (c *Copies) Subpath(ctx context.Context, id, subpath string) (string, error
 		return "", err
 	}
 	if !slices.Contains(v.GetSubpaths(), subpath) {
+		if copiespb.IsBoundSubpath(subpath) {
+			return "", errs.New(errs.Conflict, "%q in volume %s cannot be mounted: "+
+				"upgrade all servers and machines to release 0.5, and deploy again", subpath, v.GetName())
+		}
 		risk := fmt.Sprintf("a link in place of %q in volume %s would lead to any directory of the machine: "+
 			"upgrade all servers and machines to release 0.4, and deploy again", subpath, v.GetName())
 		if c.Confined {
@@ -39,11 +43,20 @@ func (c *Copies) Subpath(ctx context.Context, id, subpath string) (string, error
 			case shown.GetProblem() == "":
 				return "", nil
 			case time.Since(begun) > subpathLimit:
-				return "", errs.New(errs.Conflict, "%q in volume %s cannot be mounted: %s; make it a directory, "+
-					"or change the bind", subpath, v.GetName(), shown.GetProblem())
+				return "", errNotShown(v, shown)
 			}
 		}
-		return fmt.Sprintf("the directory %q on %s", subpath, v.GetWriter()), nil
+		return fmt.Sprintf("the subpath %q on %s", subpath, v.GetWriter()), nil
 	})
 	return copiespb.PathOfSubpath(id, subpath), err
+}
+
+func errNotShown(v *copiespb.Volume, shown *copiespb.Subpath) error {
+	remedy := "make it a directory, or change the bind"
+	if copiespb.IsBoundSubpath(shown.GetPath()) {
+		remedy = fmt.Sprintf(`put it there with "waypoint volume cp SOURCE %s:%s", or change the subpath. `+
+			"If it is there, check that %s has release 0.5 or later", v.GetName(), shown.GetPath(), v.GetWriter())
+	}
+	return errs.New(errs.Conflict, "%q in volume %s cannot be mounted: %s; %s",
+		shown.GetPath(), v.GetName(), shown.GetProblem(), remedy)
 }

@@ -14,9 +14,9 @@ for table in 'inet waypoint' 'bridge waypoint' 'inet waypoint_downloads'; do
 done
 rm -f /run/waypoint-confined-builds
 rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env
-# These are mounts of directories in volumes, whose files must stay.
+# These are mounts of files and directories in volumes, whose files must stay.
 umount --lazy /run/waypoint-volumes-subpaths/* 2>/dev/null || true
-rmdir /run/waypoint-volumes-subpaths/* /run/waypoint-volumes-subpaths 2>/dev/null || true
+rm -d /run/waypoint-volumes-subpaths/* /run/waypoint-volumes-subpaths 2>/dev/null || true
 # Docker uses the slice until it restarts, and a reload does not always lift the limits of a running slice.
 units=/usr/local/lib/systemd/system
 rm -f $units/waypoint.slice $units/waypoint-containers.slice $units/waypoint-builds.slice \

@@ -33,6 +33,10 @@ type Body struct {
 	// `"NAME:/path:ro"` to only read it. Only one version of the app at a time can write to a volume, unless the volume
 	// is `shared`. A swarm runs all instances on the machine that writes to the volume. There are none by default.
 	Volumes []string `hcl:"volumes,optional"`
+	// VolumeSubpaths mounts only [a file or a directory of a volume](../guides/docker.md#single-files-and-subpaths) with
+	// copies. It maps the path of an entry of `volumes` to a relative path in that volume. By default, volumes are
+	// mounted whole.
+	VolumeSubpaths map[string]string `hcl:"volume_subpaths,optional" json:",omitempty"`
 	// ExternalVolumes is like `volumes`, for volumes of another project or volumes that were made by hand. Each is
 	// given by its name in the Docker engine. There are none by default.
 	ExternalVolumes []string `hcl:"external_volumes,optional"`

@@ -10,6 +10,9 @@ import (
 
 // Check implements plugin.Checker.
 func (b *Body) Check(req *plugin.CheckRequest) error {
+	if !req.Knows("volumes", "volume_subpaths") {
+		b.VolumeSubpaths = nil // They can only be checked together.
+	}
 	if err := b.complete(req.App, req.Port); err != nil {
 		return err
 	}

@@ -61,6 +61,9 @@ func newServiceSpec(
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: logs.Type, Options: logs.Config}
 	}
 	engine.RequireVolumes(spec)
+	if err := engine.BindSubpaths(ctx, spec, req.Known.Copies); err != nil {
+		return nil, err
+	}
 	aliases := append([]string{engine.ObjectName(req.App.Name)}, body.tuning().Aliases...)
 	for _, name := range append(body.ownNetworks(req.App), body.Networks...) {
 		attachment := swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases}

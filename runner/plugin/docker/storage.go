@@ -16,6 +16,7 @@ import (
 func (b *Body) spec() storage.Spec {
 	return storage.Spec{
 		Volumes:          b.Volumes,
+		Subpaths:         b.VolumeSubpaths,
 		ExternalVolumes:  b.ExternalVolumes,
 		Binds:            b.Binds,
 		ScratchPath:      b.ScratchPath,

@@ -67,6 +67,18 @@ func TestAServiceSaysHowLongItMayMigrate(t *testing.T) {
 	})
 }
 
+func TestOnlyVolumesOfTheProjectHaveSubpaths(t *testing.T) {
+	const text = `services:
+  web: { image: web, volumes: [{ type: volume, source: users, target: /users.db, volume: { subpath: db/users } }] }
+volumes:
+  users:`
+	bothWays(t, files{"compose.yaml": text}, nil, func(t *testing.T, p *projectfile.Project) {
+		equal(t, "subpaths", deployed(t, p, "web").VolumeSubpaths, map[string]string{"/users.db": "db/users"})
+	})
+	got := said(t, folder(t, files{"compose.yaml": text + " { external: true }"}), projectfile.Options{})
+	equal(t, got, strings.Contains(got, "a subpath needs a named volume"), true)
+}
+
 func TestServicesBecomeApps(t *testing.T) {
 	bothWays(t, files{"compose.yaml": site, "password.txt": "hunter22\n"}, nil, func(t *testing.T, p *projectfile.Project) {
 		equal(t, "project", p.Name, "shop")

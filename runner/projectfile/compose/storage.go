@@ -18,6 +18,8 @@ const (
 	secretsDir = "/run/secrets"
 	// maxDelivered is the size of the largest file that instances get from the cluster, in bytes.
 	maxDelivered = 64 << 10
+	// subpathRemedy ends the messages about a single file that a service can write to.
+	subpathRemedy = `; to keep changes, put the file into a volume with "waypoint volume cp", and mount it with "subpath"`
 )
 
 // storage has the mounts and files of a service.
@@ -27,8 +29,8 @@ type storage struct {
 	files                             []file
 	// createBinds says that missing directories of binds are created.
 	createBinds bool
-	// kept has the expressions of the attribute keep_files.
-	kept map[string]string
+	// These have the expressions of the attributes keep_files and volume_subpaths.
+	kept, subpaths map[string]string
 }
 
 // file is a file that the entrypoint writes in each instance.
@@ -44,6 +46,7 @@ type file struct {
 
 func (st *storage) writeMounts(w *writer) {
 	w.set("volumes", list(st.volumes, quote))
+	w.set("volume_subpaths", object(st.subpaths))
 	w.set("keep_image_volumes", "true")
 	w.set("external_volumes", list(st.external, quote))
 	w.set("binds", list(st.binds, quote))
@@ -63,13 +66,14 @@ func (st *storage) writeFiles(w *writer) {
 }
 
 func (s *service) storage() *storage {
-	st := &storage{}
+	st := &storage{subpaths: map[string]string{}}
 	for _, m := range s.mounts() {
 		v, where := m.config, m.where
 		s.checkMount(v, where)
 		switch v.Type {
 		case types.VolumeTypeVolume:
 			s.addVolume(st, m)
+			s.addSubpath(st, m)
 		case types.VolumeTypeBind:
 			s.addBind(st, v, where)
 		case types.VolumeTypeTmpfs:
@@ -125,7 +129,11 @@ func (s *service) checkMount(v types.ServiceVolumeConfig, where []string) {
 		for _, name := range attributesOf(options) {
 			switch name {
 			case "create_host_path":
-			case "subpath", "propagation", "recursive":
+			case "subpath":
+				if v.Type != types.VolumeTypeVolume {
+					s.refuse("only a volume can have a subpath: remove it", where...)
+				}
+			case "propagation", "recursive":
 				s.refuse(name+" of a mount has no counterpart: remove it", where...)
 			default:
 				s.warn(name+" of a mount has no effect", where...)
@@ -167,6 +175,20 @@ func (s *service) addVolume(st *storage, m mount) {
 		st.external = append(st.external, mountText(volume.Name, v))
 	default:
 		st.volumes = append(st.volumes, mountText(v.Source, v))
+	}
+}
+
+// addSubpath adds the subpath of a volume that addVolume has added, if it has one.
+func (s *service) addSubpath(st *storage, m mount) {
+	v := m.config
+	switch {
+	case v.Volume == nil || path.Clean(v.Volume.Subpath) == ".":
+	case !filepath.IsLocal(v.Volume.Subpath):
+		s.refuse("the subpath "+v.Volume.Subpath+" is not inside the volume: write a relative path", m.where...)
+	case !slices.Contains(st.volumes, mountText(v.Source, v)):
+		s.refuse("a subpath needs a named volume of the project, with copies: mount the whole volume", m.where...)
+	default:
+		st.subpaths[v.Target] = quote(v.Volume.Subpath)
 	}
 }
 
@@ -217,12 +239,15 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 		return
 	}
 	if !s.isDeliverable(v.Source) {
-		s.refuse(source+" is in the project's directory, which a runner has only during the job: "+
-			"use a volume or an absolute path, or copy it into the image", where...)
+		remedy := "use a volume or an absolute path, or copy it into the image"
+		if !v.ReadOnly && !mayBeDirectory(v.Source) {
+			remedy += subpathRemedy
+		}
+		s.refuse(source+" is in the project's directory, which a runner has only during the job: "+remedy, where...)
 		return
 	}
 	if !v.ReadOnly {
-		s.warn("instances get a copy of "+source+`, and their changes are lost: add ":ro"`, where...)
+		s.warn("instances get a copy of "+source+`, and their changes are lost: add ":ro"`+subpathRemedy, where...)
 	}
 	mode := uint32(0o644)
 	if info, err := os.Stat(v.Source); err == nil && info.Mode()&0o100 != 0 {

@@ -102,7 +102,7 @@ func replaceVolume(spec *swarm.ServiceSpec, source string, v plugin.Volume) {
 	if tiedBy(changed.Mounts()) != "" {
 		node = changed.PinnedNode()
 	}
-	constraints := append(engine.Constraints(node, mounts), engine.PlacementConstraints(engine.PlacementOf(spec))...)
+	constraints := append(engine.Constraints(node, changed.Mounts()), engine.PlacementConstraints(engine.PlacementOf(spec))...)
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints}
 	if shares, found := spec.Labels[LabelShares]; found {
 		spec.Labels[LabelShares] = strings.ReplaceAll(shares, `"volume `+source+`"`, `"volume `+v.Source+`"`)

@@ -51,6 +51,11 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return plugin.Volume{}, errs.New(errs.Invalid, "read ./%s: %w", dir, err)
 	}
+	if err != nil && path.Ext(dir) != "" {
+		// A runner cannot know what a repository lacks, and directories have names such as "graph.db" too.
+		p.printf("warning: ./%s is not among the files that the runner has got, and is taken for a directory; %s\n",
+			dir, plugin.SubpathRemedy)
+	}
 	if len(entries) == 0 {
 		p.printf("./%s becomes the volume %s, which starts empty: the directory is empty, missing or ignored\n",
 			dir, name)

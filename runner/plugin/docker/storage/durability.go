@@ -36,6 +36,9 @@ func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
 		if binds := projectBinds(app, projectDir, []string{text}); len(binds) > 0 {
 			b = binds[0]
 		}
+		if b.isFile && filepath.IsLocal(b.path) {
+			lasting.FilePaths = append(lasting.FilePaths, b.path)
+		}
 		data := plugin.Data{Name: m.Source, Target: m.Target}
 		isCopied := slices.ContainsFunc(lasting.Files, func(file plugin.BoundFile) bool { return file.Bind == text })
 		switch {

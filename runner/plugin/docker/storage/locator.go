@@ -140,6 +140,9 @@ func (l *locator) survey(ctx context.Context, plan *Plan, directories []usedVolu
 		if err != nil {
 			return layout{}, err
 		}
+		if err := l.req.Spec.checkSubpath(v, m.Target); err != nil {
+			return layout{}, err
+		}
 		v.written = !m.ReadOnly
 		plan.Volumes[m.Source] = v.Source
 		if v.HasCopies() {

@@ -16,6 +16,7 @@ import (
 // Spec is what the project file says about the storage of an app. The fields are those of docker.Body and its blocks.
 type Spec struct {
 	Volumes, ExternalVolumes, Binds, ScratchPath []string
+	Subpaths                                     map[string]string
 	Placement                                    []string
 	User                                         string
 	CreateBinds, KeepImageVolumes, Standalone    bool
@@ -84,6 +85,9 @@ func (s Spec) Mounts(app plugin.App) ([]mount.Mount, error) {
 		}
 		all = append(all, m)
 	}
+	if err := s.applySubpaths(all[:len(s.Volumes)]); err != nil {
+		return nil, err
+	}
 	for _, text := range s.Binds {
 		m, err := parseMount("binds", text)
 		if err != nil {
@@ -112,7 +116,7 @@ func (s Spec) Mounts(app plugin.App) ([]mount.Mount, error) {
 
 func errTemporaryBind(text string) error {
 	return errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which `+
-		`this machine has only during the job: use an absolute path, or copy it into the image`, text)
+		`this machine has only during the job: use an absolute path, or copy it into the image; %s`, text, plugin.SubpathRemedy)
 }
 
 // parseMount parses "source:/target" with an optional ":ro" or ":rw". The attribute is named in the error.
