@@ -255,6 +255,12 @@ func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
 		fmt.Fprintf(env.Stderr, "Warning: left out %s, such as sockets, pipes and devices.\n",
 			amount.Count(stats.Special, "special file"))
 	}
+	if stats.Lost > 0 {
+		fmt.Fprintf(env.Stderr, "Warning: left out %s:\n", amount.Count(stats.Lost, "extended attribute"))
+		for line := range strings.Lines(stats.LostText) {
+			fmt.Fprintln(env.Stderr, " ", output.Escape(strings.TrimSpace(line)))
+		}
+	}
 	if t.copy.Adopt {
 		noteOwners(env.Stderr, stats)
 	}

@@ -3,9 +3,7 @@ package entrypoint
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"syscall"
 
 	"waypoint/entrypoint/copytree"
 	"waypoint/internal/filetree"
@@ -15,8 +13,8 @@ import (
 const swapUndone = 20
 
 // serveFiles serves the files at a path in a directory on standard input and output.
-func serveFiles(dir, path string, writes bool) error {
-	return serveTree(filetree.Dir{Path: dir, Within: path, Shared: true}, writes)
+func serveFiles(dir, path string, mounted []string, writes bool) error {
+	return serveTree(filetree.Dir{Path: dir, Within: path, Shared: true, Mounted: mounted}, writes)
 }
 
 func serveTree(tree filetree.Dir, writes bool) error {
@@ -27,14 +25,9 @@ func serveTree(tree filetree.Dir, writes bool) error {
 	return tree.Sync()
 }
 
-// stageFiles serves a directory whose files will replace those of a volume. It begins with the volume's owner and mode.
+// stageFiles serves a directory whose files will replace those of a volume. It begins with the volume's metadata.
 func stageFiles(dir, volume string) error {
-	info, err := os.Stat(volume)
-	if err != nil {
-		return err
-	}
-	owner := info.Sys().(*syscall.Stat_t)
-	if err := errors.Join(os.Chown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, info.Mode()&^fs.ModeDir)); err != nil {
+	if err := copytree.CopyMetadata(volume, dir); err != nil {
 		return err
 	}
 	return serveTree(filetree.Dir{Path: dir, Shared: true, Replaces: volume}, true)

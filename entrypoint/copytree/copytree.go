@@ -31,6 +31,15 @@ func copyTree(from, to string, clones bool) error {
 	return copyAttributes(from, to, &stat)
 }
 
+// CopyMetadata gives a directory the owner, the mode, the times and the extended attributes of another one.
+func CopyMetadata(from, to string) error {
+	var stat unix.Stat_t
+	if err := unix.Stat(from, &stat); err != nil {
+		return &fs.PathError{Op: "stat", Path: from, Err: err}
+	}
+	return copyAttributes(from, to, &stat)
+}
+
 type inode struct{ device, number uint64 }
 
 type copier struct {
@@ -117,6 +126,9 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 		return err
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFLNK {
+		if err := clearExtendedAttributes(to); err != nil {
+			return pathError("remove the extended attributes of", to, err)
+		}
 		if err := copyExtendedAttributes(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return pathError("copy the extended attributes of", from, err)
 		}
@@ -128,24 +140,46 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 	return pathError("set the times of", to, unix.UtimesNanoAt(unix.AT_FDCWD, to, times, unix.AT_SYMLINK_NOFOLLOW))
 }
 
+// attributeLimit is Linux's limit for the list of the names of extended attributes, and for each value.
+const attributeLimit = 64 << 10
+
+func attributeNames(path string) ([]string, error) {
+	size, err := unix.Llistxattr(path, nil)
+	if errors.Is(err, unix.ENOTSUP) {
+		return nil, nil
+	}
+	if err != nil || size == 0 {
+		return nil, err
+	}
+	buffer := make([]byte, attributeLimit)
+	size, err = unix.Llistxattr(path, buffer)
+	if err != nil {
+		return nil, err
+	}
+	return strings.FieldsFunc(string(buffer[:size]), func(r rune) bool { return r == 0 }), nil
+}
+
+// clearExtendedAttributes removes what the top directory has from its earlier use, and the ACLs that files inherit there.
+func clearExtendedAttributes(path string) error {
+	names, err := attributeNames(path)
+	for _, name := range names {
+		if strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "system.posix_acl_") {
+			err = errors.Join(err, unix.Lremovexattr(path, name))
+		}
+	}
+	return err
+}
+
 // copyExtendedAttributes leaves out attributes that the target's file system does not support or that a container
 // may not set. It also leaves out the label of SELinux, which belongs to the volume.
 func copyExtendedAttributes(from, to string) error {
-	size, err := unix.Llistxattr(from, nil)
-	if errors.Is(err, unix.ENOTSUP) {
-		return nil
-	}
-	if err != nil || size == 0 {
+	names, err := attributeNames(from)
+	if err != nil || len(names) == 0 {
 		return err
 	}
-	const limit = 64 << 10 // Linux's limit for the list of names and for each value
-	buffer := make([]byte, limit)
-	size, err = unix.Llistxattr(from, buffer)
-	if err != nil {
-		return err
-	}
-	for name := range strings.SplitSeq(string(buffer[:size]), "\x00") {
-		if name == "" || name == "security.selinux" {
+	buffer := make([]byte, attributeLimit)
+	for _, name := range names {
+		if name == "security.selinux" {
 			continue
 		}
 		length, err := unix.Lgetxattr(from, name, buffer)

@@ -14,7 +14,8 @@ import (
 )
 
 // Copy copies a file or a directory between two trees, as "cp -a" does. It leaves out the files that the target has
-// with the same size, time, mode and owner, and continues large files where an earlier Copy has stopped.
+// with the same size, time, mode, owner and extended attributes, and continues large files where an earlier Copy
+// has stopped.
 type Copy struct {
 	From, To       Tree
 	Source, Target string
@@ -27,8 +28,8 @@ type Copy struct {
 	// Adopt is for uploads from another computer, without Owner. A file gets the owner of the file that it replaces, or
 	// else that of its directory, unless that owner is root. A tree that is moved in keeps its owners.
 	Adopt bool
-	// NoSetID is for downloads. Files lose their setuid and setgid bits, with which an app could gain rights on the
-	// user's computer.
+	// NoSetID is for downloads. Files lose their setuid and setgid bits and their capabilities, with which an app could
+	// gain rights on the user's computer.
 	NoSetID bool
 }
 
@@ -46,7 +47,7 @@ func (c Copy) Run() (stats Stats, err error) {
 	defer survey.Close()
 	_ = os.Remove(survey.Name()) // The open file stays.
 	buffered := bufio.NewWriter(survey)
-	request := Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single, Adopt: c.Adopt}
+	request := Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single, Adopt: c.Adopt, NoSetID: c.NoSetID}
 	_, err = c.To.Do(request, noInput(), buffered)
 	if err := errors.Join(err, buffered.Flush()); err != nil {
 		return stats, err
@@ -60,7 +61,9 @@ func (c Copy) Run() (stats Stats, err error) {
 		if c.Progress != nil {
 			w = io.MultiWriter(w, c.Progress)
 		}
-		request := Request{Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner, NoSetID: c.NoSetID}
+		request := Request{
+			Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner, Adopt: c.Adopt, NoSetID: c.NoSetID,
+		}
 		stats, err = c.From.Do(request, readSurvey(), w)
 		return err
 	}, func(r io.Reader) (err error) {
@@ -68,6 +71,10 @@ func (c Copy) Run() (stats Stats, err error) {
 		return err
 	})
 	stats.Adopted, stats.NewOwner = unpacked.Adopted, unpacked.NewOwner
+	stats.Lost, stats.LostText = unpacked.Lost, unpacked.LostText
+	if err == nil && stats.Attributes > 0 && unpacked.Attributes == 0 {
+		stats.Lost, stats.LostText = stats.Attributes, "all of them: upgrade the runner to release 0.5\n"
+	}
 	return stats, err
 }
 

@@ -70,6 +70,10 @@ type Stats struct {
 
 	Adopted  int    `json:"adopted,omitempty"`   // files and links whose owner the target has chosen
 	NewOwner string `json:"new_owner,omitempty"` // UID:GID of the last chosen owner that is not the source's
+
+	Attributes int    `json:"attributes,omitempty"`           // extended attributes in the stream
+	Lost       int    `json:"lost_attributes,omitempty"`      // those that the target has not got
+	LostText   string `json:"lost_attributes_text,omitempty"` // a line with the file and the reason for the first of them
 }
 
 // Tree is a directory with all that is below it. It takes one call at a time.
@@ -109,6 +113,8 @@ type Dir struct {
 	// Shared is true on the disk of a server, where writes must leave room, and must not delay those of others. A file
 	// that an app has open for writing is neither replaced nor deleted there; the error has the kind Conflict.
 	Shared bool
+	// Mounted has paths in a shared tree that apps have mounted on their own. Regular files among them count as open.
+	Mounted []string
 	// Replaces is the directory whose files this tree will replace, if there is one. Uploads adopt the owners there.
 	Replaces string
 }
@@ -171,7 +177,7 @@ func (d Dir) readPaths(root *os.Root, in io.Reader, visit func(name string)) err
 	return readEntries(in, func(e Entry) error {
 		name, err := d.Admit(e.Path)
 		if err == nil && d.Shared {
-			err = checkClosed(root, name, AllLevels)
+			err = d.checkClosed(root, name, AllLevels)
 		}
 		if err == nil {
 			visit(name)
@@ -237,7 +243,7 @@ func Read(t Tree, name string, w io.Writer) error {
 }
 
 // Pack writes a tar stream for a download. A directory is "./" in that stream, and any other file has its base name.
-// Files lose their setuid and setgid bits, as with Copy.NoSetID.
+// Files lose their setuid and setgid bits and their capabilities, as with Copy.NoSetID.
 func Pack(t Tree, name string, w io.Writer) (stats Stats, err error) {
 	err = pipe(func(packed io.Writer) (err error) {
 		stats, err = t.Do(Request{Action: actionPack, Path: name}, noInput(), packed)
@@ -253,7 +259,8 @@ func Upload(t Tree, dir string, r io.Reader) (Stats, error) {
 }
 
 // Unpack reads a tar stream into a directory, which it creates if necessary. Each file is replaced atomically. A
-// directory never takes the place of another kind of file, nor the reverse. Only root can keep the owners.
+// directory never takes the place of another kind of file, nor the reverse. Only root can keep the owners. The caller
+// must tell the user of Stats.Lost.
 func Unpack(t Tree, dir string, r io.Reader) (Stats, error) { return UnpackAs(t, dir, nil, r) }
 
 // UnpackAs is like Unpack, but gives all files to an owner, unless that is nil.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -16,7 +17,7 @@ import (
 // This file protects the files that apps have open for writing. An app would go on writing to a replaced or deleted
 // file, which no longer has a name, and lose those writes when it ends.
 
-var errOpen = errors.New(`an app has this file open for writing, and would lose its later writes. ` +
+var errOpen = errors.New(`an app has this file open for writing or mounted, and would lose its later writes. ` +
 	`To change one file, stop the app with "waypoint scale APP=0", repeat the command, and start it with ` +
 	`"waypoint scale APP=1". For a whole volume, "waypoint volume cp -replace" and "waypoint restore VOLUME" ` +
 	`restart the apps themselves`)
@@ -33,7 +34,7 @@ func databaseOf(name string) string {
 
 // checkClosed refuses a path if a file at it, or up to depth levels below it, is open for writing. It also refuses the
 // journals of an open database, which SQLite opens only at times.
-func checkClosed(root *os.Root, name string, depth int) error {
+func (d Dir) checkClosed(root *os.Root, name string, depth int) error {
 	check := func(name string, depth int) error {
 		err := source{root: root, path: name}.walk(depth, func(f found) error {
 			if !f.Mode.IsRegular() {
@@ -44,7 +45,7 @@ func checkClosed(root *os.Root, name string, depth int) error {
 				return err
 			}
 			defer file.Close()
-			if hasWriter(file, ownerOf(info)) {
+			if d.isMounted(info) || hasWriter(file, ownerOf(info)) {
 				return named(path.Join(name, f.Path), errOpen)
 			}
 			return nil
@@ -59,6 +60,13 @@ func checkClosed(root *os.Root, name string, depth int) error {
 		return check(database, 0)
 	}
 	return err
+}
+
+func (d Dir) isMounted(file fs.FileInfo) bool {
+	return slices.ContainsFunc(d.Mounted, func(name string) bool {
+		mounted, err := os.Lstat(path.Join(d.Path, name))
+		return err == nil && os.SameFile(mounted, file)
+	})
 }
 
 // checkTarget refuses a Copy before its first change, if it would replace or delete an open file. The survey is that of

@@ -94,3 +94,13 @@ func TestNoWriterChangesAnythingBesideAnOpenDatabase(t *testing.T) {
 		must.NoError(t, write(served(t, Dir{Path: target, Shared: true})))
 	}
 }
+
+func TestAMountedFileCountsAsOpen(t *testing.T) {
+	tree := Dir{Path: t.TempDir(), Shared: true, Mounted: []string{"/db"}}
+	put(t, tree.Path+"/db", "rows")
+	put(t, tree.Path+"/other", "")
+	must.NoError(t, Remove(tree, []string{"other"}))
+	if err := Remove(tree, []string{"."}); !errs.Is(err, errs.Conflict) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -94,6 +94,12 @@ func (p *packer) add(f found) error {
 	}
 	if f.Mode.IsDir() {
 		header.Typeflag, header.Name = tar.TypeDir, f.Path+"/"
+		all, err := f.attributes()
+		if err != nil {
+			return named(f.Path, err)
+		}
+		header.PAXRecords = all.records()
+		p.stats.Attributes += len(all)
 		return p.archive.WriteHeader(header)
 	}
 	if f.Path == "." {
@@ -116,7 +122,8 @@ func (p *packer) add(f found) error {
 }
 
 func (p *packer) addRegular(f found, header *tar.Header, present *Entry) error {
-	if present.isCopyOf(f.Entry) {
+	isUnchanged := present.isCopyOf(f.Entry) && (present.Link == "" || present.Link == f.attributeDigest(p.req))
+	if isUnchanged {
 		p.stats.Unchanged++
 		return nil
 	}
@@ -125,12 +132,18 @@ func (p *packer) addRegular(f found, header *tar.Header, present *Entry) error {
 		return err
 	}
 	defer file.Close()
+	all, err := readAttributes(file)
+	if err != nil {
+		return named(header.Name, err)
+	}
+	header.PAXRecords = all.records()
+	p.stats.Attributes += len(all)
 	header.Size, header.ModTime = info.Size(), info.ModTime() // An app may just have replaced the file.
 	offset := p.target.parts[partKey(f.Path, header.Size, header.ModTime)]
 	offset = min(max(offset, 0), header.Size)
 	if offset > 0 {
 		header.Size -= offset
-		header.PAXRecords = map[string]string{offsetRecord: strconv.FormatInt(offset, 10)}
+		header.PAXRecords[offsetRecord] = strconv.FormatInt(offset, 10)
 	}
 	if err := p.archive.WriteHeader(header); err != nil {
 		return err
@@ -168,7 +181,7 @@ func (f found) copyContent(w io.Writer) error {
 	return err
 }
 
-// dropSetID copies a tar stream, without the setuid and setgid bits of its files.
+// dropSetID copies a tar stream, without the setuid and setgid bits and the capabilities of its files.
 func dropSetID(in io.Reader, out io.Writer) error {
 	buffered := bufio.NewWriterSize(out, bufferSize)
 	from, to := tar.NewReader(in), tar.NewWriter(buffered)
@@ -184,6 +197,9 @@ func dropSetID(in io.Reader, out io.Writer) error {
 		if header.Typeflag != tar.TypeDir {
 			header.Mode &^= setIDBits
 		}
+		delete(header.PAXRecords, attributeRecord+capabilityAttribute)
+		//lint:ignore SA1019 The reader fills this field too, and the writer would bring the capabilities back from it.
+		header.Xattrs = nil
 		header.Format = tar.FormatPAX
 		if err := to.WriteHeader(header); err != nil {
 			return err

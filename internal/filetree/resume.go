@@ -42,7 +42,8 @@ func partKey(name string, size int64, modTime time.Time) string {
 	return digest(fmt.Sprint(name, "/", size, modTime.UnixNano()))
 }
 
-// survey lists the parts of a target by their keys, with the mode fs.ModeTemporary, and then its files.
+// survey lists the parts of a target by their keys, with the mode fs.ModeTemporary, and then its files. In place of a
+// link, a regular file has the digest of its attributes, which releases before 0.5 neither write nor read.
 func survey(root *os.Root, target string, req Request, out io.Writer) error {
 	err := surveyParts(root, target, req.Single, out)
 	if err == nil {
@@ -51,6 +52,9 @@ func survey(root *os.Root, target string, req Request, out io.Writer) error {
 			keepsOwner := req.Adopt && ownerOf(f.info) != Owner{}
 			if !setsOwners || keepsOwner {
 				f.UID = anyOwner
+			}
+			if f.Mode.IsRegular() {
+				f.Link = f.attributeDigest(req)
 			}
 			return f.Encode(out)
 		})

@@ -19,12 +19,12 @@ import (
 type openDir struct {
 	*os.File
 	path   string
-	header *tar.Header // has the mode and time that the directory gets at the end; nil to leave them
+	header *tar.Header // has the attributes, mode and time that the directory gets at the end; nil to leave them
 }
 
 type unpacker struct {
 	req        Request
-	shared     bool
+	target     Dir
 	setsOwners bool
 	adopter    *adopter  // nil if the owners are kept
 	root       *os.Root  // the target, so that the stream's links cannot lead to files beside it
@@ -39,7 +39,7 @@ type unpacker struct {
 func (d Dir) unpack(tree *os.Root, req Request, in io.Reader) (Stats, error) {
 	name, prefix := partsOf(req.Path, req.Single)
 	u := &unpacker{
-		req: req, shared: d.Shared, setsOwners: os.Geteuid() == 0,
+		req: req, target: d, setsOwners: os.Geteuid() == 0,
 		partPrefix: prefix, draft: prefix + rand.Text(), buffer: make([]byte, bufferSize),
 	}
 	if req.Adopt && u.setsOwners {
@@ -149,6 +149,7 @@ func (u *unpacker) readAll(in io.Reader) error {
 }
 
 func (u *unpacker) add(name string, header *tar.Header, content io.Reader) error {
+	u.stats.Attributes += len(attributesIn(header))
 	if u.req.Owner != nil {
 		header.Uid, header.Gid = u.req.Owner.UID, u.req.Owner.GID
 	}
@@ -209,10 +210,10 @@ func (u *unpacker) adopt(name string, header *tar.Header) error {
 
 // checkClosed refuses to replace or delete the files that apps have open in a shared tree.
 func (u *unpacker) checkClosed(name string, depth int) error {
-	if !u.shared {
+	if !u.target.Shared {
 		return nil
 	}
-	return checkClosed(u.root, name, depth)
+	return u.target.checkClosed(u.root, name, depth)
 }
 
 // enter returns the descriptor of a directory, and finishes the directories that are not above it.
@@ -252,7 +253,7 @@ func (u *unpacker) leave() error {
 	if dir.header == nil {
 		return nil
 	}
-	err := setTime(int(dir.Fd()), ".", dir.header)
+	err := errors.Join(u.setAttributes(dir.File, dir.header), setTime(int(dir.Fd()), ".", dir.header))
 	return named(dir.path, errors.Join(err, dir.Chmod(dir.header.FileInfo().Mode())))
 }
 
@@ -268,5 +269,8 @@ func (u *unpacker) addDir(name string, header *tar.Header) error {
 	}
 	dir := &u.dirs[len(u.dirs)-1]
 	dir.header = header
-	return u.setOwnerAndMode(dir.File, header, 0o700) // Even a read-only directory must take its files.
+	if err := u.setOwner(dir.File, header); err != nil {
+		return err
+	}
+	return u.setMode(dir.File, header, 0o700) // Even a read-only directory must take its files.
 }

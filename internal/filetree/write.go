@@ -53,7 +53,7 @@ func (u *unpacker) addRegular(dir int, name string, header *tar.Header, content 
 	file := os.NewFile(uintptr(fd), name)
 	err = u.fill(file, offset, offset+header.Size, content)
 	if err == nil {
-		err = errors.Join(u.setOwnerAndMode(file, header, 0), setTime(draftDir, draft, header))
+		err = errors.Join(u.setMetadata(file, header), setTime(draftDir, draft, header))
 	}
 	err = errors.Join(err, file.Close())
 	if err == nil && isLarge {
@@ -97,7 +97,7 @@ func (u *unpacker) fill(file *os.File, offset, size int64, content io.Reader) er
 // pace keeps a shared disk from filling up, and from collecting unwritten data for which the cluster's log would wait.
 func (u *unpacker) pace(file *os.File, written int) error {
 	u.unmeasured += written
-	if !u.shared || u.unmeasured < paceBytes {
+	if !u.target.Shared || u.unmeasured < paceBytes {
 		return nil
 	}
 	u.unmeasured = 0
@@ -128,6 +128,9 @@ func (u *unpacker) addLink(dir int, name string, header *tar.Header) error {
 }
 
 func (u *unpacker) draftSymlink(dir int, header *tar.Header) error {
+	for name := range attributesIn(header) {
+		u.stats.lose(header.Name, name, errors.ErrUnsupported)
+	}
 	err := unix.Symlinkat(header.Linkname, dir, u.draft)
 	if err == nil && u.setsOwners {
 		err = unix.Fchownat(dir, u.draft, header.Uid, header.Gid, unix.AT_SYMLINK_NOFOLLOW)
@@ -146,14 +149,28 @@ func rename(draftDir int, draft string, dir int, name string) error {
 	return err
 }
 
-// setOwnerAndMode sets the owner first, because that clears the setuid bit.
-func (u *unpacker) setOwnerAndMode(file *os.File, header *tar.Header, more fs.FileMode) error {
+// setMetadata sets the owner of a regular file first, because that clears the setuid bit and capabilities.
+func (u *unpacker) setMetadata(file *os.File, header *tar.Header) error {
+	if err := u.setOwner(file, header); err != nil {
+		return err
+	}
+	if err := u.setAttributes(file, header); err != nil {
+		return err
+	}
+	return u.setMode(file, header, 0)
+}
+
+func (u *unpacker) setOwner(file *os.File, header *tar.Header) error {
+	if !u.setsOwners {
+		return nil
+	}
+	return file.Chown(header.Uid, header.Gid)
+}
+
+func (u *unpacker) setMode(file *os.File, header *tar.Header, more fs.FileMode) error {
 	mode := header.FileInfo().Mode() | more
 	if !u.setsOwners {
-		return file.Chmod(mode &^ (fs.ModeSetuid | fs.ModeSetgid)) // The bits would grant another user's rights.
-	}
-	if err := file.Chown(header.Uid, header.Gid); err != nil {
-		return err
+		mode &^= fs.ModeSetuid | fs.ModeSetgid // The bits would grant another user's rights.
 	}
 	return file.Chmod(mode)
 }

@@ -88,6 +88,10 @@ func (f *filesJob) serveCopies(ctx context.Context, snapshot *copiespb.Snapshot)
 		return err
 	}
 	f.files.Copies = new(describe(v))
+	f.files.Subpaths = map[string]string{}
+	for _, subpath := range v.GetSubpaths() {
+		f.files.Subpaths[copiespb.PathOfSubpath(v.GetId(), subpath)] = subpath
+	}
 	instant := &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_BACKUP}
 	switch {
 	case snapshot != nil:

@@ -50,6 +50,9 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 			mirrors := work.GetDelete() && top.Mode.IsDir()
 			stats, err := filetree.Copy{From: from, To: to, Source: name, Target: target, Name: ".", Mirror: mirrors}.Run()
 			message = fmt.Sprintf("restored %s (%s)", amount.Count(stats.Files, "file"), amount.Bytes(uint64(stats.Bytes)))
+			if stats.Lost > 0 {
+				fmt.Fprintf(j.Output, "Warning: left out %s:\n%s", amount.Count(stats.Lost, "extended attribute"), stats.LostText)
+			}
 			if stats.Unchanged > 0 {
 				message += fmt.Sprintf("; the volume had %d more already", stats.Unchanged)
 			}

@@ -38,6 +38,8 @@ type Files struct {
 	Backup      *Toolbox       // a toolbox from Scratch that has the files in ScratchDir + DataDir
 	Stages      bool           // selects the staged volume, for a later Replace
 	Entrypoint  plugin.Binary
+	// Subpaths has the subpaths of a volume with copies, by the paths at which this machine shows them.
+	Subpaths map[string]string
 }
 
 // staged returns the name of the volume that collects the files of a replacement. It outlives a broken connection.
@@ -90,7 +92,11 @@ func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
 		host.Mounts = append(host.Mounts, engine.VolumeAt(v.staged(), stagedDir, engine.VolumeLabels(v.app)))
 		args = []string{"--stage-files", stagedDir, DataDir}
 	case f.Writes:
-		args = []string{"--write-files", DataDir, f.Path}
+		mounted, err := v.mountedSubpaths(ctx, f.Subpaths)
+		if err != nil {
+			return err
+		}
+		args = append([]string{"--write-files", DataDir, f.Path}, mounted...)
 	}
 	id, err := v.createHelper(context.WithoutCancel(ctx), f.Entrypoint, host, args)
 	if err != nil {
@@ -105,6 +111,26 @@ func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
 		return errs.New(errs.Unavailable, "the container with the files on %s was stopped (exit code %d)", v.Host, code)
 	}
 	return errs.New(errs.Conflict, "serve the files on %s: %s", v.Host, strings.TrimSpace(complaint.String()))
+}
+
+// mountedSubpaths returns those of Files.Subpaths that running containers can write to through a bind. Such a container
+// would go on writing to a file that was replaced.
+func (v *Volume) mountedSubpaths(ctx context.Context, subpaths map[string]string) (mounted []string, err error) {
+	if len(subpaths) == 0 {
+		return nil, nil
+	}
+	running, err := v.engine.ContainerList(ctx, client.ContainerListOptions{})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
+	}
+	for _, c := range running.Items {
+		for _, m := range c.Mounts {
+			if subpath, found := subpaths[m.Source]; found && m.RW {
+				mounted = append(mounted, subpath)
+			}
+		}
+	}
+	return mounted, nil
 }
 
 func copiesMount(v plugin.Volume) mount.Mount {
