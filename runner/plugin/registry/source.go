@@ -17,6 +17,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/allowance"
+	"waypoint/internal/statedir"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 )
@@ -181,6 +182,28 @@ func forThisMachine(content remote.Taggable) (v1.Image, error) {
 		return nil, err
 	}
 	return found[0], nil
+}
+
+// Load reads an artifact's image for this machine from its registry, and loads it into the engine under another name.
+func (p Push) Load(ctx context.Context, a *plugin.Artifact, as string) error {
+	target, err := name.NewTag(as)
+	if err != nil {
+		return err
+	}
+	content, err := p.fetch(ctx, a)
+	if err != nil {
+		return err
+	}
+	single, err := forThisMachine(content)
+	if err != nil {
+		return fmt.Errorf("read image %s: %w", a.Description, err)
+	}
+	temp, err := statedir.NewTemp("push")
+	if err != nil {
+		return err
+	}
+	defer temp.Remove()
+	return p.load(ctx, target, single, filepath.Join(temp.Path, "archive"))
 }
 
 // load loads an image into the engine, through an archive.

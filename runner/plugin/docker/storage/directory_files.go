@@ -263,6 +263,9 @@ func Bake(ctx context.Context, e *engine.Engine, req Request, share func(*engine
 	if err := checkBakeable(req.App, req.Spec, binds, base.Config.Volumes); err != nil {
 		return err
 	}
+	if err := completeBase(ctx, e, &req, base); err != nil {
+		return err
+	}
 	name := "waypoint-files:" + strings.ToLower(req.ID)
 	err = withContainer(ctx, e, base, nil, func(id string) error {
 		write := func(w *tar.Writer) error {
