@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"strings"
 
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/runner/data"
 	"waypoint/runner/engine"
@@ -19,7 +22,7 @@ import (
 // the site is not down for that.
 func createVolumes(ctx context.Context, o *operation) error {
 	for _, imported := range o.Spec.GetImport().GetImages() {
-		if _, err := chooseImported(ctx, o, imported, ""); err != nil {
+		if _, err := pullImported(ctx, o, imported); err != nil {
 			return err
 		}
 	}
@@ -32,10 +35,61 @@ func createVolumes(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// chooseImported pulls the image that an app has run on its old host, and returns it as the build of its tag.
+// importedImage returns the image that the job imports for an app, or nil.
+func importedImage(p appPipeline) *jobpb.ImportedImage {
+	for _, imported := range p.Spec.GetImport().GetImages() {
+		if imported.GetApp() == p.app.Name {
+			return imported
+		}
+	}
+	return nil
+}
+
+// chooseImported is newChoice for an app whose image the job imports. If the user has written another image into the
+// project file, it says so, and refuses another major version of a database.
 func chooseImported(
-	ctx context.Context, o *operation, imported *jobpb.ImportedImage, policy plugin.PullPolicy,
+	ctx context.Context, s *deployStage, record *deploymentpb.Artifact, served servedApp,
 ) (tags.Choice, error) {
+	imported := importedImage(s.appPipeline)
+	old, err := pullImported(ctx, s.operation, imported)
+	if err != nil {
+		return old, err
+	}
+	name, policy := pullOf(s.appPipeline)
+	named := record.GetDescription()
+	if name == "" && record.GetImage().GetPushed() {
+		repository, _, _ := strings.Cut(named, "@")
+		old.Origin.Digest = record.GetImage().GetDigest()
+		named = engine.WithDigest(repository, old.Origin.GetDigest())
+	}
+	if registry.SameName(imported.GetName(), named) {
+		old.Origin.Name = name
+		old.Origin.PullPolicy = string(policy)
+		return old, nil
+	}
+	s.Printf("Warning: %s gets %s, as the project file says, and not the old host's %s.\n", s.app.Name, named, imported.GetName())
+	other, err := newChoice(ctx, s, record, served)
+	if err != nil {
+		return other, err
+	}
+	if checkMajor(s.operation, s.app.Name, old.Origin.GetDatabase(), other.Origin) != nil {
+		return other, errs.New(errs.Conflict, "the old host runs %s, but %s has %s: name %s until the import is finished",
+			old.Origin.GetDatabase(), named, other.Origin.GetDatabase(), imported.GetName())
+	}
+	return other, nil
+}
+
+// warnIfImported is for an app that serves no build of its tag. Only a deployment keeps an imported build.
+func warnIfImported(ctx context.Context, p appPipeline, tag string) {
+	request := &workspacepb.InspectRequest{Project: p.Spec.GetProject(), Workspace: p.Spec.GetWorkspace()}
+	found, _ := workspacepb.NewWorkspaceServiceClient(p.Conn).Inspect(ctx, request) // Old servers have no imports.
+	if found.GetContents().GetImport() != nil {
+		p.Printf("Warning: %s does not serve, so it gets what %s means now, which may not be the old host's build.\n", p.app.Name, tag)
+	}
+}
+
+// pullImported pulls the image that an app has run on its old host, and returns it as the build of its tag.
+func pullImported(ctx context.Context, o *operation, imported *jobpb.ImportedImage) (tags.Choice, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return tags.Choice{}, err
@@ -52,6 +106,5 @@ func chooseImported(
 	}
 	origin := tags.Describe(imported.GetName(), found)
 	origin.Digest = imported.GetOriginDigest()
-	origin.PullPolicy = string(policy)
 	return tags.Choice{Origin: origin, Chosen: &plugin.Chosen{ID: found.ID, Source: source, InCluster: true}}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -40,10 +41,11 @@ func runsInDocker(p appPipeline) bool {
 	return isDocker
 }
 
-// needsChoice reports whether an app's image can move, or can be a database with files.
+// needsChoice reports whether an app's image can move, can be an imported one, or can be a database with files.
 func needsChoice(p appPipeline) bool {
-	name, _ := pullOf(p)
-	return runsInDocker(p) && (name != "" || mayKeepData(p))
+	name, policy := pullOf(p)
+	mayBeImported := policy == plugin.PullMissing || importedImage(p) != nil
+	return runsInDocker(p) && (name != "" || mayBeImported || mayKeepData(p))
 }
 
 // chooseImages chooses the images that the job may have to refuse or to ask about, before it changes anything. If there
@@ -105,7 +107,11 @@ func chooseImage(ctx context.Context, s *deployStage, record *deploymentpb.Artif
 	if err != nil {
 		return tags.Choice{}, err
 	}
-	choice, err := newChoice(ctx, s, record, served)
+	choose := newChoice
+	if importedImage(s.appPipeline) != nil {
+		choose = chooseImported
+	}
+	choice, err := choose(ctx, s, record, served)
 	if err != nil {
 		return choice, fmt.Errorf("choose the image of %s: %w", s.app.Name, err)
 	}
@@ -135,10 +141,13 @@ func newChoice(
 	_, policy := pullOf(s.appPipeline)
 	origin := originOf(record)
 	origin.PullPolicy = string(policy)
-	for _, imported := range s.Spec.GetImport().GetImages() {
-		if imported.GetApp() == s.app.Name && imported.GetName() == origin.GetName() {
-			return chooseImported(ctx, s.operation, imported, policy)
-		}
+	if pinned := record.GetImage(); !buildPulls(s.app) && served.HasPinned(pinned.GetDigest()) {
+		name, _, _ := strings.Cut(pinned.GetName(), "@")
+		tag := tags.Tag{Name: name, Login: artifact.Image.Login, Served: served.Served, Images: e.Images, Output: s.Output()}
+		return tag.Keep(ctx, policy)
+	}
+	if engine.HasOnlyTag(artifact) && policy == plugin.PullMissing && served.Origin == nil {
+		warnIfImported(ctx, s.appPipeline, origin.GetName())
 	}
 	isSelected := s.Spec.GetArtifactId() != "" || s.Spec.GetSkipBuild()
 	if engine.HasOnlyTag(artifact) || (served.Keeps(origin.GetName(), policy) && !isSelected) {

@@ -35,7 +35,18 @@ func (s Served) Keeps(name string, policy plugin.PullPolicy) bool {
 	return s.has(name) && policy.Keeps(clock.Now().Sub(s.Origin.GetPulledAt().AsTime()))
 }
 
-func (s Served) has(name string) bool { return name != "" && s.Origin.GetName() == name }
+func (s Served) has(name string) bool {
+	if name == "" {
+		return false
+	}
+	return s.Origin.GetName() == name || registry.SameName(s.Origin.GetName(), name)
+}
+
+// HasPinned reports whether the build has been imported for a name with this digest. The cluster has it under another
+// digest, and its registry may be out of reach.
+func (s Served) HasPinned(digest string) bool {
+	return digest != "" && s.Origin.GetName() == "" && s.Origin.GetDigest() == digest
+}
 
 // Move describes how a tag has moved from this build to another one. It returns "" if it is not known to have moved.
 func (s Served) Move(to *deploymentpb.Origin) string {
@@ -68,7 +79,8 @@ func (c Choice) Apply(a *plugin.Artifact) {
 		return
 	}
 	if c.Chosen != nil {
-		a.Image = &plugin.Image{Name: c.Origin.GetName(), Pushed: true, Login: a.Image.Login, Chosen: c.Chosen}
+		name := cmp.Or(c.Origin.GetName(), a.Image.Name)
+		a.Image = &plugin.Image{Name: name, Pushed: true, Login: a.Image.Login, Chosen: c.Chosen}
 	}
 	a.Image.Built = cmp.Or(c.Origin.GetId(), a.Image.Built)
 }
@@ -85,7 +97,7 @@ type Tag struct {
 // Choose returns the build that a policy selects.
 func (t Tag) Choose(ctx context.Context, policy plugin.PullPolicy) (Choice, error) {
 	if t.Served.Keeps(t.Name, policy) {
-		return t.keep(ctx, policy)
+		return t.Keep(ctx, policy)
 	}
 	if policy == plugin.PullMissing || policy == plugin.PullNever {
 		if own, err := t.Images.Inspect(ctx, t.Name); err == nil {
@@ -98,7 +110,7 @@ func (t Tag) Choose(ctx context.Context, policy plugin.PullPolicy) (Choice, erro
 	}
 	if policy == plugin.PullNever {
 		if t.Served.has(t.Name) {
-			return t.keep(ctx, policy)
+			return t.Keep(ctx, policy)
 		}
 		return Choice{}, errs.New(errs.NotFound, `the runner's Docker engine lacks %s, and pull_policy is "never": `+
 			`build or load the image there, or use "missing"`, t.Name)
@@ -110,7 +122,7 @@ func (t Tag) Choose(ctx context.Context, policy plugin.PullPolicy) (Choice, erro
 		if err != nil {
 			fmt.Fprintln(t.Output, err)
 		}
-		return t.keep(ctx, policy)
+		return t.Keep(ctx, policy)
 	}
 	if err != nil {
 		return Choice{}, err
@@ -175,11 +187,14 @@ func (t Tag) Recover(ctx context.Context) error {
 	return err
 }
 
-// keep returns the served build. The very image that serves is the last resort, because in a swarm it has the
+// Keep returns the served build. The very image that serves is the last resort, because in a swarm it has the
 // entrypoint and the project's files of its own deployment.
-func (t Tag) keep(ctx context.Context, policy plugin.PullPolicy) (Choice, error) {
+func (t Tag) Keep(ctx context.Context, policy plugin.PullPolicy) (Choice, error) {
 	origin := proto.CloneOf(t.Served.Origin)
 	origin.AddedPaths = nil
+	if t.Served.has(t.Name) {
+		origin.Name = t.Name // The project file may spell it differently by now.
+	}
 	found, err := t.Images.Find(ctx, origin.GetId(), t.artifact(), t.Output)
 	if err != nil && policy != plugin.PullNever {
 		found, err = t.Images.Find(ctx, engine.WithDigest(t.Name, origin.GetDigest()), t.artifact(), t.Output)

@@ -68,3 +68,15 @@ func TestProgramsInVolumesAreRecognized(t *testing.T) {
 		}
 	}
 }
+
+func TestEverySpellingKeepsTheServedBuild(t *testing.T) {
+	served := Served{Origin: &deploymentpb.Origin{Name: "postgres:latest"}}
+	for name, want := range map[string]bool{
+		"postgres": true, "library/postgres": true, "docker.io/postgres": true, "docker.io/library/postgres:latest": true,
+		"postgres:16": false, "example.com/library/postgres": false, "own/postgres": false, "": false,
+	} {
+		if got := served.Keeps(name, "missing"); got != want {
+			t.Errorf("%q keeps the build: %t", name, got)
+		}
+	}
+}

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"waypoint/errs"
 )
 
 const (
@@ -22,11 +24,20 @@ const (
 // FromArchive reads the image that "docker save" writes. Its layers become files in dir, which must
 // exist as long as the image is used. Layers without compression are compressed.
 func FromArchive(r io.Reader, dir string) (v1.Image, error) {
+	image, _, err := FromArchiveWithSources(r, dir)
+	return image, err
+}
+
+// FromArchiveWithSources also returns the repositories that the image was pulled from or pushed to, without their
+// registries, such as "library/postgres". Only containerd's image store names them. The error has the kind NotFound if
+// the engine has left out the image or one of its layers.
+func FromArchiveWithSources(r io.Reader, dir string) (v1.Image, []string, error) {
 	a, err := readArchive(r, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return a.defaultImage()
+	image, err := a.defaultImage()
+	return image, a.sources(), err
 }
 
 func readArchive(r io.Reader, dir string) (*archive, error) {
@@ -44,10 +55,10 @@ func (a *archive) defaultImage() (v1.Image, error) {
 		Layers []string
 	}
 	if err := json.Unmarshal(a.texts["manifest.json"], &images); err != nil {
-		return nil, fmt.Errorf("read manifest.json: %w", err)
+		return nil, errs.New(errs.NotFound, "read manifest.json: %w", err)
 	}
 	if len(images) != 1 {
-		return nil, fmt.Errorf("the archive has %d images instead of one", len(images))
+		return nil, errs.New(errs.NotFound, "the archive has %d images instead of one", len(images))
 	}
 	return a.image(images[0].Config, images[0].Layers)
 }
@@ -138,7 +149,7 @@ func (a *archive) layer(name string, id v1.Hash) (v1.Layer, error) {
 	}
 	found, ok := a.layers[name]
 	if !ok {
-		return nil, fmt.Errorf("the archive has no layer %q", name)
+		return nil, errs.New(errs.NotFound, "the archive has no layer %q", name)
 	}
 	if found.diffID == (v1.Hash{}) {
 		found.diffID = id

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"path"
+	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -40,6 +41,22 @@ func AllFromArchive(r io.Reader, dir string) (partial.WithRawManifest, error) {
 		return single, nil
 	}
 	return mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.DockerManifestList), images...), nil
+}
+
+// sources returns the repositories that containerd has noted in index.json.
+func (a *archive) sources() (repositories []string) {
+	var index v1.IndexManifest
+	if json.Unmarshal(a.texts["index.json"], &index) != nil {
+		return nil
+	}
+	for _, described := range index.Manifests {
+		for key, value := range described.Annotations {
+			if strings.HasPrefix(key, "containerd.io/distribution.source.") {
+				repositories = append(repositories, strings.Split(value, ",")...)
+			}
+		}
+	}
+	return repositories
 }
 
 func blobName(digest v1.Hash) string { return path.Join("blobs", digest.Algorithm, digest.Hex) }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
+	"waypoint/errs"
 	"waypoint/test/must"
 )
 
@@ -48,7 +49,8 @@ func containerdEngine(t testing.TB) map[string]string {
 			delete(files, configName)
 		}
 	}
-	_, index := add(types.OCIImageIndex, `{"schemaVersion":2,"manifests":[`+strings.Join(manifests, ",")+`]}`, "")
+	_, index := add(types.OCIImageIndex, `{"schemaVersion":2,"manifests":[`+strings.Join(manifests, ",")+`]}`,
+		`,"annotations":{"containerd.io/distribution.source.docker.io":"library/web,own/web"}`)
 	files["index.json"] = `{"schemaVersion":2,"manifests":[` + index + `]}`
 	return files
 }
@@ -75,5 +77,24 @@ func TestArchiveWithSeveralPlatforms(t *testing.T) {
 	}
 	if !slices.Equal(platforms, []string{"linux/amd64", "linux/arm64"}) {
 		t.Errorf("platforms are %q", platforms)
+	}
+}
+
+func TestArchiveTellsSourcesAndMissingLayers(t *testing.T) {
+	files := containerdEngine(t)
+	read := func() ([]string, error) {
+		dir := t.TempDir()
+		file, err := os.Open(writeArchive(t, dir, files))
+		must.NoError(t, err)
+		defer file.Close()
+		_, sources, err := FromArchiveWithSources(file, dir)
+		return sources, err
+	}
+	if sources, err := read(); err != nil || !slices.Equal(sources, []string{"library/web", "own/web"}) {
+		t.Errorf("the sources are %q: %v", sources, err)
+	}
+	delete(files, "blobs/"+strings.Replace(plainID, ":", "/", 1))
+	if _, err := read(); !errs.Is(err, errs.NotFound) {
+		t.Errorf("a missing layer gives %v", err)
 	}
 }

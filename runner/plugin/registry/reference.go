@@ -34,6 +34,14 @@ func parse(use, image string) (name.Reference, error) {
 	return ref, nil
 }
 
+// SameName reports whether two names are spellings of one, as "postgres" and "docker.io/library/postgres:latest" are.
+// A tag in front of a digest does not count.
+func SameName(a, b string) bool {
+	first, firstErr := name.ParseReference(a)
+	second, secondErr := name.ParseReference(b)
+	return firstErr == nil && secondErr == nil && first.Name() == second.Name()
+}
+
 // artifact returns the artifact for an image in a registry. The digest may be unknown.
 func artifact(image string, ref name.Reference, digest string) *plugin.Artifact {
 	image, _, _ = strings.Cut(image, "@")
