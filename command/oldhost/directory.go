@@ -27,10 +27,12 @@ type Directory struct {
 	Source  string            `json:"source"`
 	Project string            `json:"project"`
 	Written map[string]string `json:"written"` // the hashes of files before the user has edited them
-	Images  map[string]string `json:"images"`  // the digests in the cluster, by the IDs on the old host
+	Images  map[string]string `json:"images"`  // the digests in the cluster, by the IDs of the old images or containers
 	Domains []Domain          `json:"domains"`
 	Stopped []string          `json:"stopped"` // the containers that the import has stopped
 	Choices Choices           `json:"choices"`
+	// ImageSources has the repositories from which the old host has got its images, by the IDs of the images.
+	ImageSources map[string][]string `json:"imageSources,omitempty"`
 }
 
 // OpenDirectory reads the directory of an import from this source. One that is empty or missing has no Project yet.
