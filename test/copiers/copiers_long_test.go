@@ -1,3 +1,5 @@
+//go:build faults && linux
+
 package copiers
 
 import (
