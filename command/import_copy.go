@@ -112,6 +112,7 @@ func (i *importer) copyVolume(ctx context.Context, name string, live bool) error
 			i.notef("Volume %s: %s of %s", name, copied, amount.Bytes(uint64(total)))
 		}
 	}
+	mirror.Lost = func(stats filetree.Stats) { noteLostAttributes(i.env.Stderr, stats) }
 	options := files.Options{
 		Project: i.dir.Project, Workspace: projectfile.DefaultWorkspace, Volume: name, Access: jobpb.FilesWork_ACCESS_WRITE,
 	}

@@ -255,12 +255,7 @@ func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
 		fmt.Fprintf(env.Stderr, "Warning: left out %s, such as sockets, pipes and devices.\n",
 			amount.Count(stats.Special, "special file"))
 	}
-	if stats.Lost > 0 {
-		fmt.Fprintf(env.Stderr, "Warning: left out %s:\n", amount.Count(stats.Lost, "extended attribute"))
-		for line := range strings.Lines(stats.LostText) {
-			fmt.Fprintln(env.Stderr, " ", output.Escape(strings.TrimSpace(line)))
-		}
-	}
+	noteLostAttributes(env.Stderr, stats)
 	if t.copy.Adopt {
 		noteOwners(env.Stderr, stats)
 	}
@@ -285,5 +280,14 @@ func noteOwners(w io.Writer, stats filetree.Stats) {
 	if kept := stats.Files - stats.Adopted; kept > 0 {
 		fmt.Fprintf(w, "Note: %s kept the numeric owner of the source. If the app runs as another user than that or root, "+
 			"repeat the command with -owner=UID:GID.\n", amount.Count(kept, "file"))
+	}
+}
+
+func noteLostAttributes(w io.Writer, stats filetree.Stats) {
+	if stats.Lost > 0 {
+		fmt.Fprintf(w, "Warning: left out %s:\n", amount.Count(stats.Lost, "extended attribute"))
+		for line := range strings.Lines(stats.LostText) {
+			fmt.Fprintln(w, " ", output.Escape(strings.TrimSpace(line)))
+		}
 	}
 }

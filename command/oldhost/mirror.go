@@ -35,6 +35,8 @@ type Mirror struct {
 	Live bool
 	// Progress is called with the bytes that are copied so far, and with those of the whole pass.
 	Progress func(done, total int64)
+	// Lost is called if the copies lack extended attributes. If it is nil, that is an error.
+	Lost func(filetree.Stats)
 }
 
 const (
@@ -246,8 +248,10 @@ func (m Mirror) copyFromContainer(ctx context.Context) error {
 func (m Mirror) unpack(archive io.Reader, total int64) error {
 	reader, writer := io.Pipe()
 	unpacked := make(chan error, 1)
+	var stats filetree.Stats
 	go func() {
-		_, err := filetree.Unpack(m.To, ".", reader)
+		var err error
+		stats, err = filetree.Unpack(m.To, ".", reader)
 		if err == nil {
 			_, err = io.Copy(io.Discard, reader)
 		}
@@ -256,7 +260,14 @@ func (m Mirror) unpack(archive io.Reader, total int64) error {
 	}()
 	err := m.relay(archive, writer, total)
 	writer.CloseWithError(err)
-	return cmp.Or(err, <-unpacked)
+	if err := cmp.Or(err, <-unpacked); err != nil || stats.Lost == 0 {
+		return err
+	}
+	if m.Lost == nil {
+		return errs.New(errs.Invalid, "the copy lacks extended attributes: %s", stats.LostText)
+	}
+	m.Lost(stats)
+	return nil
 }
 
 // relay passes an archive on, and reports the progress.
