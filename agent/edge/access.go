@@ -81,7 +81,7 @@ func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, to *route) b
 		e.redeemTicket(w, r, to.host)
 	case slices.ContainsFunc(cookies[:min(len(cookies), maxCookies)], admits):
 		return true
-	case to.site != nil && to.site.isPreview:
+	case to.login, to.site != nil && to.site.isPreview:
 		e.needsLogin(to, r).write(w, r)
 	default:
 		privateURL(to.host).write(w, r)

@@ -47,6 +47,9 @@ func (e *Edge) findPortRoute(name string) *route {
 			r.port.networks = append(r.port.networks, network)
 		}
 	}
+	if tx.Fork(claim.GetApp().GetProject(), claim.GetApp().GetWorkspace()).IsImportTrial() {
+		r.port = &portTarget{} // The trial has real data, and a connection cannot show a ticket.
+	}
 	d := tx.ServingDeployment(claim.GetApp())
 	at := slices.IndexFunc(d.GetPorts(), claim.Matches)
 	if at < 0 {

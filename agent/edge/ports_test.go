@@ -21,8 +21,10 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/portpb"
+	"waypoint/api/projectpb"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/rpc/rpctest"
 	"waypoint/test/loopback"
 	"waypoint/test/must"
 )
@@ -195,6 +197,14 @@ func TestConnectionsFollowReleases(t *testing.T) {
 func TestAConnectionWaitsOnlySoLong(t *testing.T) {
 	c := newPortCluster(t, func(cfg *Config) { cfg.Wait = 20 * time.Millisecond })
 	c.deployPort("d1", &deploymentpb.PortSpec{})
+	c.call().fails(syscall.ECONNRESET)
+}
+
+func TestThePortOfATrialAdmitsNobody(t *testing.T) {
+	c := newPortCluster(t, nil)
+	c.serve(&deploymentpb.PortSpec{})
+	c.call().hears("i1")
+	rpctest.Put(c.Fixture, &projectpb.Fork{Project: web.GetProject(), Workspace: web.GetWorkspace(), InternalNetworks: true})
 	c.call().fails(syscall.ECONNRESET)
 }
 

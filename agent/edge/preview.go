@@ -21,7 +21,6 @@ func (e *Edge) guardPreview(r *route, tx *state.Tx) *problem {
 		r.site = &site{isPreview: true}
 		return notPrepared(r.host)
 	}
-	r.private = preview.NeedsLogin()
 	guarded := site{}
 	if r.site != nil {
 		guarded = *r.site
@@ -51,12 +50,12 @@ func notPrepared(host string) *problem {
 	}
 }
 
-// needsLogin returns the answer for a visitor of a preview who has no ticket. It links to the web UI instead of
+// needsLogin returns the answer for a visitor who has no ticket. It links to the web UI instead of
 // redirecting there, because not every visitor can reach the UI.
 func (e *Edge) needsLogin(to *route, r *http.Request) *problem {
 	p := &problem{
 		status: http.StatusForbidden,
-		title:  fmt.Sprintf("The preview at %s needs a login.", to.host),
+		title:  fmt.Sprintf("The site at %s needs a login.", to.host),
 		text: fmt.Sprintf(`Log in to the web UI, or open it with "waypoint open -workspace=%s -app=%s".`,
 			to.app.ref.GetWorkspace(), to.app.ref.GetApp()),
 	}

@@ -2,6 +2,7 @@ package edge
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"waypoint/api/apppb"
@@ -95,6 +96,20 @@ func TestAPullRequestCannotOpenItsPreview(t *testing.T) {
 
 	c.Do(&commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{Id: "d1"}})
 	isGuarded()
+}
+
+func TestTheTrialOfAnImportNeedsALogin(t *testing.T) {
+	c := newCluster(t, func(cfg *Config) { cfg.AccessKey = func() ([]byte, error) { return []byte("key"), nil } })
+	c.serveIn("copy", "web")
+	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", Complete: true, InternalNetworks: true})
+	for _, host := range []string{"web-copy.localhost", "web-copy--v1.localhost", "web-81-copy.localhost"} {
+		c.answers("403 The site at "+host+" needs a login", host, "/")
+		link, err := c.edge.Ticket(host)
+		must.NoError(t, err)
+		_, query, _ := strings.Cut(link, "?")
+		cookie, _, _ := strings.Cut(c.answers("303", host, "/?"+query).Get("Set-Cookie"), ";")
+		c.answers("200 copy", host, "/", "Cookie: "+cookie)
+	}
 }
 
 func TestTheForkOfARestoreTestHasNoVisitors(t *testing.T) {

@@ -29,6 +29,7 @@ type route struct {
 	backends []*backend            // the ready instances
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket
+	login    bool                  // they need it at all URLs of the app, and get it from the web UI
 	held     bool                  // an update holds the workspace, so there are no backends
 	changed  *state.WatchSet       // fires when the route may be outdated
 	port     *portTarget           // nil unless this is the route of a TCP port
@@ -111,6 +112,8 @@ func (e *Edge) findRoute(name string) *route {
 	if r.problem != nil {
 		return r
 	}
+	r.login = tx.NeedsLogin(ref)
+	r.private = r.login
 	isMainRoute := !r.numbered && r.path == ""
 	if isMainRoute && len(hostname.GetPaths()) > 0 && tx.HostOf(hostname) != "" {
 		r.paths = hostname.GetPaths()

@@ -204,7 +204,7 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		return nil, err
 	}
 	if req.GetHost() != "" {
-		return s.previewURL(tx, req.GetHost(), "/")
+		return s.ticketURL(tx, req.GetHost(), "/")
 	}
 	if id := req.GetDeploymentId(); id != "" {
 		d := tx.Deployment(id)
@@ -212,7 +212,7 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		switch {
 		case host != "" && s.cfg.Edge.ShownURL(host) == "":
 			return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
-		case host != "" && (d.GetService().GetPrivate() || needsLogin(tx, d.GetApp())):
+		case host != "" && (d.GetService().GetPrivate() || tx.NeedsLogin(d.GetApp())):
 			url, err := s.cfg.Edge.Ticket(host)
 			return &hostnamepb.GetURLResponse{Url: url}, err
 		case host != "":

@@ -12,33 +12,28 @@ import (
 	"waypoint/rpc/names"
 )
 
-// needsLogin reports whether an app is in a preview whose visitors need tickets.
-func needsLogin(tx *state.Tx, ref *apppb.Ref) bool {
-	return tx.Preview(ref.GetProject(), ref.GetWorkspace()).NeedsLogin()
-}
-
 // appURL returns a URL of an app, with a ticket if it needs one.
 func (s *Service) appURL(tx *state.Tx, ref *apppb.Ref, address string) (*hostnamepb.GetURLResponse, error) {
-	if !needsLogin(tx, ref) {
+	if !tx.NeedsLogin(ref) {
 		return &hostnamepb.GetURLResponse{Url: address}, nil
 	}
 	parsed, err := url.Parse(address)
 	if err != nil {
 		return nil, fmt.Errorf("read the URL of app %s: %w", ref.GetApp(), err)
 	}
-	return s.previewURL(tx, parsed.Hostname(), parsed.Path)
+	return s.ticketURL(tx, parsed.Hostname(), parsed.Path)
 }
 
-// previewURL returns the URL of a path at a preview's host, with a ticket. The caller's view has only the hosts of the
-// workspaces that the caller may read.
-func (s *Service) previewURL(tx *state.Tx, host, path string) (*hostnamepb.GetURLResponse, error) {
+// ticketURL returns the URL of a path with a ticket, at the host of a preview or of an app that needs a login. The
+// caller's view has only the hosts of the workspaces that the caller may read.
+func (s *Service) ticketURL(tx *state.Tx, host, path string) (*hostnamepb.GetURLResponse, error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		host = tx.HostAtAddress()
 	}
 	hostname, _ := tx.FindHost(host)
-	if !tx.IsPreview(hostname.GetApp()) {
+	if !tx.IsPreview(hostname.GetApp()) && !tx.NeedsLogin(hostname.GetApp()) {
 		return nil, errs.New(errs.NotFound,
-			`no preview that you may see is served at %q: see "waypoint preview list"`, names.Short(host))
+			`no preview or trial that you may see is served at %q: see "waypoint preview list"`, names.Short(host))
 	}
 	if s.cfg.Edge.ShownURL(host) == "" {
 		return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
