@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"waypoint/internal/proxylabels"
 )
 
 // These variables of Docker Compose select which files and services are read, and name the project.
@@ -85,6 +87,9 @@ type Problem struct {
 	Service string
 	// Refused says that the app would be wrong or less safe than with Docker Compose. Other problems are warnings.
 	Refused bool
+	// LosesGuard marks a warning that visitors get in whom the files are meant to keep out. Releases have deployed such
+	// files, so they are refused only for new projects.
+	LosesGuard bool
 }
 
 func (p *Problem) Error() string { return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Message) }
@@ -161,6 +166,7 @@ type translator struct {
 	networks *topology // nil until topology is called
 	// websites has the ports that get URLs, by service. It is nil until service.webPort is called.
 	websites        map[string]website
+	middlewares     proxylabels.Middlewares
 	hasImpliedURL   bool
 	mayKeepLoopback []string
 	hostBinds       []hostBind

@@ -345,6 +345,7 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 	for _, attribute := range []tree.Path{
 		"image", "user", "working_dir", "build.target", "command.*", "entrypoint.*",
 		"healthcheck.test", "healthcheck.test.*", "environment.*", "labels.*", "build.args.*",
+		extension + ".htpasswd", extension + ".htpasswd.*",
 	} {
 		casts["services.*."+attribute] = r.vars.keepText
 	}

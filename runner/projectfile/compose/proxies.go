@@ -1,10 +1,9 @@
 package compose
 
 import (
-	"maps"
-	"regexp"
-	"slices"
 	"strings"
+
+	"waypoint/internal/proxylabels"
 )
 
 // route says that a proxy in front of a service is to send it the requests of visitors.
@@ -23,27 +22,6 @@ type route struct {
 	source string
 }
 
-var (
-	traefikPort       = regexp.MustCompile(`^traefik\.(http\.services\.[^.]+\.loadbalancer\.server\.)?port$`)
-	traefikScheme     = regexp.MustCompile(`^traefik\.(http\.services\.[^.]+\.loadbalancer\.server\.scheme|protocol)$`)
-	traefikRule       = regexp.MustCompile(`^traefik\.(http\.routers\.[^.]+|frontend)\.rule$`)
-	traefikMiddleware = regexp.MustCompile(`^traefik\.http\.routers\.[^.]+\.middlewares$`)
-	traefikDefinition = regexp.MustCompile(`^traefik\.http\.middlewares\.([^.]+)\.([^.]+)`)
-	traefikOldGuard   = regexp.MustCompile(`^traefik\.frontend\.(auth|whitelist)`)
-	traefikRuleGuard  = regexp.MustCompile(`(?i)\b(ClientIP|Headers?(Regexp)?)\(`)
-	traefikHost       = regexp.MustCompile("Host(?:\\(`|:)([\\w.-]+)")
-
-	caddySite     = regexp.MustCompile(`^caddy(_\d+)?$`)
-	caddyProxy    = regexp.MustCompile(`^caddy(_\d+)?\.(.+\.)?(\d+_)?reverse_proxy(_\d+)?$`)
-	caddyGuard    = regexp.MustCompile(`^caddy(_\d+)?\..*(auth|import|_ip\b|abort)`)
-	caddyUpstream = regexp.MustCompile(`\{\{\s*upstreams\s*("?https?"?)?\s*(\d*)\s*\}\}`)
-	caddyHost     = regexp.MustCompile(`[\w-]+(\.[\w-]+)+`)
-)
-
-// harmlessMiddlewares lists the kinds of Traefik's middlewares that keep no visitor out.
-const harmlessMiddlewares = "addprefix buffering circuitbreaker compress contenttype errors headers inflightreq " +
-	"ratelimit redirectregex redirectscheme replacepath replacepathregex retry stripprefix stripprefixregex"
-
 // labels returns the values of the service's labels, also of those for a swarm, by their names in lower case.
 func (s *service) labels() map[string]string {
 	all := map[string]string{}
@@ -59,82 +37,32 @@ func (s *service) labels() map[string]string {
 	return all
 }
 
-// addHarmless adds the names of the harmless middlewares that labels define to a set.
-func addHarmless(set map[string]bool, labels map[string]string) {
-	for name := range labels {
-		found := traefikDefinition.FindStringSubmatch(name)
-		if found != nil && slices.Contains(strings.Fields(harmlessMiddlewares), found[2]) {
-			set[found[1]] = true
-		}
+// labeledSite returns what the service's labels tell a proxy, or nil.
+func (s *service) labeledSite() *proxylabels.Site {
+	if site := proxylabels.Traefik(s.labels(), s.middlewares); site != nil {
+		return site
 	}
+	if site := proxylabels.Caddy(s.labels()); site != nil && site.Port != 0 {
+		return site
+	}
+	return nil
 }
 
-// traefikRoute returns what labels tell Traefik about HTTP, or nil. Any middleware that is not known to be harmless may
-// be what keeps strangers out.
-func traefikRoute(labels map[string]string, harmless map[string]bool) *route {
-	if strings.EqualFold(labels["traefik.enable"], "false") {
+// labeledRoute returns the route that the service's labels describe, or nil.
+func (s *service) labeledRoute() *route {
+	site := s.labeledSite()
+	if site == nil {
 		return nil
 	}
-	r := &route{source: "Traefik's labels"}
-	isRouted := false
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(labels))) { // The first name wins.
-		value := labels[name]
-		switch {
-		case traefikPort.MatchString(name):
-			isRouted = true
-			r.port = parsePort(value)
-		case traefikRule.MatchString(name):
-			isRouted = true
-			if found := traefikHost.FindStringSubmatch(value); found != nil {
-				r.host = found[1]
-			}
-			if found := traefikRuleGuard.FindStringSubmatch(value); found != nil {
-				r.obstacle = "Traefik's rule with " + found[1] + " may keep visitors out"
-			}
-		case strings.HasSuffix(name, ".service") && strings.HasSuffix(value, "@internal"):
-			return nil // The route leads to Traefik's own dashboard.
-		case traefikScheme.MatchString(name) && value == "https":
-			r.obstacle = "it expects TLS from its proxy"
-		case traefikOldGuard.MatchString(name):
-			r.obstacle = "Traefik would keep visitors out with " + name
-		case traefikMiddleware.MatchString(name):
-			for _, middleware := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
-				if short, _, _ := strings.Cut(strings.ToLower(middleware), "@"); !harmless[short] {
-					r.obstacle = "Traefik's middleware " + middleware + " may keep visitors out"
-				}
-			}
-		}
+	r := &route{source: site.Source, port: site.Port}
+	if !strings.Contains(site.Host(), standIn) {
+		r.host = site.Host()
 	}
-	if !isRouted {
-		return nil
-	}
-	return r
-}
-
-// caddyRoute returns what labels tell caddy-docker-proxy, or nil.
-func caddyRoute(labels map[string]string) *route {
-	r := &route{source: "Caddy's labels"}
-	isRouted := false
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(labels))) { // The first name wins.
-		upstream := caddyUpstream.FindStringSubmatch(labels[name])
-		switch {
-		case caddySite.MatchString(name):
-			r.host = caddyHost.FindString(labels[name])
-		case caddyProxy.MatchString(name) && upstream != nil:
-			isRouted = true
-			r.port = 80
-			if upstream[2] != "" {
-				r.port = parsePort(upstream[2])
-			}
-			if strings.Contains(upstream[1], "https") {
-				r.obstacle = "it expects TLS from its proxy"
-			}
-		case caddyGuard.MatchString(name):
-			r.obstacle = "Caddy may keep visitors out with " + name
-		}
-	}
-	if !isRouted {
-		return nil
+	switch guards := site.Guards(); {
+	case site.TLS:
+		r.obstacle = "it expects TLS from its proxy"
+	case len(guards) > 0 && !s.hasGuard():
+		r.obstacle = guards[0].Description + " may keep visitors out"
 	}
 	return r
 }

@@ -56,6 +56,7 @@ func (s *service) write(w *writer) {
 	storage := s.storage()
 	port := s.webPort()
 	s.checkOwnURL(port, env)
+	s.checkProxyGuards(env)
 	w.at = s.at()
 	w.block("app "+quote(s.config.Name), func() {
 		s.writeLifecycle(w, port != nil)

@@ -7,13 +7,17 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"waypoint/internal/proxylabels"
 )
 
 // exposeSource is the source of the route for an exposed port.
 const exposeSource = `"expose"`
+
+// urlPortKey is the setting in a service's extension that names the port for its URL.
+const urlPortKey = "url_port"
 
 // website is the port of a service that gets the URL.
 type website struct {
@@ -38,21 +42,17 @@ func (s *service) webPort() *types.ServicePortConfig {
 func (t *translator) chooseWebsites() {
 	t.websites = map[string]website{}
 	var services []*service
-	harmless := map[string]bool{}
+	t.middlewares = proxylabels.Middlewares{}
 	for _, name := range t.project.ServiceNames() {
 		s := t.serviceNamed(name)
-		addHarmless(harmless, s.labels())
+		t.middlewares.Add(s.labels())
 		if s.config.GetScale() > 0 && !s.isTask() {
 			services = append(services, s)
 		}
 	}
 	hasFront := false
 	for _, s := range services {
-		labels := s.labels()
-		labeled := cmp.Or(traefikRoute(labels, harmless), caddyRoute(labels))
-		if labeled != nil && strings.Contains(labeled.host, standIn) {
-			labeled.host = ""
-		}
+		labeled := s.labeledRoute()
 		site := s.chooseWebsite(labeled)
 		t.websites[s.config.Name] = site
 		hasFront = hasFront || site.port != nil || labeled != nil
@@ -98,6 +98,12 @@ func (s *service) checkImpliedURL() {
 // chooseWebsite returns the website of a service, whose port is nil if it has none. Labeled is the route that its
 // labels describe, or nil.
 func (s *service) chooseWebsite(labeled *route) website {
+	if value := s.setting(urlPortKey); value != nil {
+		if port := parsePort(fmt.Sprint(value)); port != 0 {
+			return website{port: &types.ServicePortConfig{Target: port}}
+		}
+		s.refuse(urlPortKey+" must be a port, such as 8080", extension, urlPortKey)
+	}
 	published, rank := s.likeliestHTTP(s.config.Ports)
 	if rank == declaredHTTP {
 		return website{port: published}
@@ -129,8 +135,8 @@ func (s *service) follow(routes []*route) (site website) {
 		}
 		switch {
 		case r.obstacle != "":
-			s.warn("it gets no URL from "+r.source+", because "+r.obstacle+`: publish its HTTP port with `+
-				`"app_protocol: http", and use "htpasswd" or "allow" after "waypoint init"`, "labels")
+			s.warn("it gets no URL from "+r.source+", because "+r.obstacle+
+				`: set "url_port" to its HTTP port, and "htpasswd" or "allow", under `+extension, "labels")
 		case s.keepsAdminPort(port):
 			s.warn(fmt.Sprintf(`port %d gets no URL from %s, because %s: "waypoint port-forward" reaches it`,
 				port, r.source, adminPortReason))
@@ -219,13 +225,14 @@ func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
 	s.writeExtraPorts(w)
 	addr, _ := netip.ParseAddr(port.HostIP) // A port without an address results in the invalid address.
 	switch {
+	case addr.IsLoopback() && s.setting("allow") != nil: // The user's list counts.
 	case addr.IsLoopback():
 		s.warn("its URL admits only visitors on the servers' own machines, because the port is for "+
 			port.HostIP, where...)
 		w.set("allow", list([]string{"127.0.0.0/8", "::1"}, quote))
 	case addr.IsValid() && !addr.IsUnspecified():
 		s.refuse("a URL is on all addresses of the servers, not only on "+port.HostIP+`: remove the address, `+
-			`and use "allow" after "waypoint init"`, where...)
+			`and set "allow" under `+extension, where...)
 	}
 }
 
@@ -237,17 +244,22 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		s.mayKeepLoopback = append(s.mayKeepLoopback, s.config.Name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if key == extraPortsKey || key == maxStartKey {
-			continue
-		}
-		if !slices.Contains([]string{"loopback", "synchronous_reads", "synchronous_websockets"}, key) {
-			// This is no refusal, because release 0.3 has ignored the extension of a service.
-			s.warn(extension+" has no setting "+key+
-				": use extra_ports, loopback, max_start, synchronous_reads or synchronous_websockets", extension, key)
-			continue
-		}
 		w.at = s.at(extension, key)
-		w.set(key, s.scalar(values[key]))
+		switch key {
+		case extraPortsKey, maxStartKey, urlPortKey:
+		case "loopback", "synchronous_reads", "synchronous_websockets":
+			w.set(key, s.scalar(values[key]))
+		case "htpasswd", "allow":
+			if hasURL {
+				s.writeGuard(w, key)
+			} else {
+				s.warn(key+" has no effect, because it guards only URLs, and the service has none", extension, key)
+			}
+		default:
+			// This is no refusal, because release 0.3 has ignored the extension of a service.
+			s.warnOfGuard(guardLike.MatchString(key), extension+" has no setting "+key+": use allow, extra_ports, htpasswd, "+
+				"loopback, max_start, synchronous_reads, synchronous_websockets or url_port", extension, key)
+		}
 	}
 }
 
