@@ -36,6 +36,8 @@ func importCommand() *cli.Command {
 	f.String(&choices.ProjectDir, "project-dir", "", complete.PredictAnything,
 		"the `directory` with the Compose files on the old host; default: that in the containers' labels")
 	f.Bool(&finish, "finish", "stop the old containers, copy what has changed, and start the site here")
+	var unchecked []string
+	f.List(&unchecked, "unchecked", complete.PredictAnything, "a `domain` that need not answer in the trial as on the old host")
 	approve := cli.ApprovalFlag(f)
 	sshOptions := machine.SSHFlags(f)
 	conn := cli.CallFlags(f)
@@ -76,6 +78,7 @@ You can repeat both commands. They need root or sudo on the old host, and an adm
 			}
 			defer shell.Close()
 			i.site, i.choices = oldhost.Site{Shell: shell, Project: project}, choices
+			i.tunnel, i.unchecked = shell.Tunnel, unchecked
 			if planOnly {
 				return i.showPlan(ctx)
 			}
@@ -101,6 +104,9 @@ type importer struct {
 	dir     *oldhost.Directory
 	choices oldhost.Choices // those of this command
 	plan    *oldhost.Plan
+	tunnel  oldhost.Tunnel
+	// unchecked has the domains whose answers are not compared.
+	unchecked []string
 	// prepare sets the following fields.
 	file *projectfile.Outline
 	work *jobpb.ImportWork
@@ -202,7 +208,8 @@ func (i *importer) try(ctx context.Context) error {
 	}
 	if err := i.up(ctx, trialWorkspace); err != nil {
 		i.notef("The data is copied, but the trial has not started. Edit the files in %s, and repeat the command. "+
-			"If an app needs the outside, or rejects files that were copied while in use, -finish can still work.", i.dir.Path)
+			"If an app needs the outside, or rejects files that were copied while in use, -finish can still work "+
+			"with -unchecked.", i.dir.Path)
 		return err
 	}
 	if open := i.plan.OpenItems(); len(open) > 0 {

@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
-	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/command/cli"
-	"waypoint/command/oldhost"
 	"waypoint/errs"
 	"waypoint/internal/resume"
 	"waypoint/runner/projectfile"
@@ -30,6 +27,9 @@ func (i *importer) finish(ctx context.Context, approve *cli.Approval) error {
 		return err
 	}
 	if err := i.prepare(ctx); err != nil {
+		return err
+	}
+	if err := i.checkDomains(ctx); err != nil {
 		return err
 	}
 	// From here on, a signal must not end the command before it has started one of the two sites.
@@ -127,26 +127,20 @@ func (i *importer) cancelJobs(ctx context.Context) error {
 	return err
 }
 
-// conclude does what is left once the site runs here. None of that can undo the move, so failures are warnings.
+// conclude does what is left once the site runs here. None of that can undo the move, so failures are warnings
+// unless visitors would notice them.
 func (i *importer) conclude(ctx context.Context) error {
 	warn := func(what string, err error) {
 		if err != nil {
 			i.notef("Warning: %s: %v", what, err)
 		}
 	}
-	// A host must be added before its paths.
-	slices.SortStableFunc(i.dir.Domains, func(a, b oldhost.Domain) int { return strings.Compare(a.Name, b.Name) })
-	for _, domain := range i.dir.Domains {
-		request := &hostnamepb.AddHostnameRequest{Name: domain.Name, App: i.in(projectfile.DefaultWorkspace).Ref()}
-		request.App.App = projectfile.CanonicalName(domain.Service)
-		_, err := hostnamepb.NewHostnameServiceClient(i.cc).AddHostname(ctx, request)
-		warn("add hostname "+domain.Name, err)
-	}
+	err := i.addHostnames(ctx)
 	warn("the next boot of the old host may start its containers", i.site.KeepStopped(ctx, i.dir.Stopped))
-	i.dir.Stopped, i.dir.Domains = nil, nil
+	i.dir.Stopped = nil
 	warn("save the record of the import", errors.Join(i.dir.Save(), i.dir.RemoveStamps()))
 	warn("check the old host", i.checkStopped(ctx))
-	err := i.report(ctx, projectfile.DefaultWorkspace)
+	err = errors.Join(err, i.report(ctx, projectfile.DefaultWorkspace))
 	// The removal is quiet, so that the records stay on the screen.
 	quiet := *i.env
 	quiet.Stdout, quiet.Stderr = io.Discard, io.Discard

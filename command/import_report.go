@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -11,8 +12,10 @@ import (
 	"waypoint/agent/edge/zone/check"
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
 	"waypoint/command/operator"
 	"waypoint/command/output"
+	"waypoint/errs"
 )
 
 // importReport is the result of "import".
@@ -38,6 +41,11 @@ func (i *importer) report(ctx context.Context, workspace string) error {
 		return fmt.Errorf("look up the URLs: %w", err)
 	}
 	r := importReport{Project: i.dir.Project, Directory: i.dir.Path, Finished: workspace != trialWorkspace}
+	if !r.Finished {
+		if err := i.addTickets(ctx, status.GetApps()); err != nil {
+			return err
+		}
+	}
 	r.URLs = append([]string{}, urlsOf(status.GetApps())...)
 	if r.Records, err = i.dnsRecords(ctx, workspace); err != nil {
 		return err
@@ -49,15 +57,44 @@ func (i *importer) report(ctx context.Context, workspace string) error {
 	if err := showURLs(w, status.GetApps()); err != nil {
 		return err
 	}
-	showPortAddresses(w, status.GetApps())
+	if r.Finished {
+		showPortAddresses(w, status.GetApps())
+	}
 	explainMissingURLs(i.env, status.GetApps())
 	r.writeNextStep(w, i.dir.Source)
+	return nil
+}
+
+// addTickets replaces the URLs of the trial's apps with those that log a visitor in.
+func (i *importer) addTickets(ctx context.Context, apps []*deploymentpb.AppStatus) error {
+	for _, app := range apps {
+		for at, address := range app.GetUrls() {
+			parsed, err := url.Parse(address)
+			if err != nil {
+				return err
+			}
+			reply, err := hostnamepb.NewHostnameServiceClient(i.cc).GetURL(ctx, &hostnamepb.GetURLRequest{Host: parsed.Hostname()})
+			if errs.Is(err, errs.NotFound) {
+				i.notef("Warning: %s asks for no login, which needs release 0.5 on all servers.", address)
+				continue
+			}
+			if err != nil {
+				return fmt.Errorf("get a ticket for %s: %w", address, err)
+			}
+			app.Urls[at] = reply.GetUrl()
+			if port := app.GetUrlPorts()[address]; port != 0 {
+				app.UrlPorts[reply.GetUrl()] = port
+			}
+		}
+	}
 	return nil
 }
 
 func (r importReport) writeNextStep(w io.Writer, source string) {
 	switch {
 	case !r.Finished:
+		fmt.Fprintf(w, "A URL's ticket is valid for a minute. For a new one, run:\n  waypoint open -project=%s -workspace=%s\n",
+			r.Project, trialWorkspace)
 		fmt.Fprintf(w, "This trial reaches nothing outside, and what you write there is discarded. To move the site, run:\n"+
 			"  waypoint import -finish -name=%s %s\n", r.Project, source)
 	case len(r.Records) == 0:

@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"waypoint/errs"
@@ -24,20 +23,6 @@ func TestVariablesKeepTheirValues(t *testing.T) {
 		entries, err := envfile.Parse(text, func(string) (string, bool) { return "wrong", true })
 		if err != nil || len(entries) != 1 || entries[0].Value != value {
 			t.Fatalf("%q became %q, which means %v: %v", value, text, entries, err)
-		}
-	}
-}
-
-func TestRulesNameDomains(t *testing.T) {
-	for rule, want := range map[string]string{
-		"Host(`a.org`) && PathPrefix(`/`)":                        "a.org",
-		"Host(`a.org`,`b.org`)":                                   "a.org b.org",
-		"(Host(`a.org`) || Host(`b.org`)) && PathPrefix(`/v1.0`)": "a.org/v1.0 b.org/v1.0",
-		"Host(`a.org`) && !PathPrefix(`/api`)":                    "a.org",
-		"HostRegexp(`x.a.org`)":                                   "",
-	} {
-		if got := strings.Join(namesInRule(rule), " "); got != want {
-			t.Errorf("%s names %q, want %q", rule, got, want)
 		}
 	}
 }

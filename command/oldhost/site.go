@@ -71,6 +71,7 @@ type container struct {
 		Image, User          string
 		Env, Cmd, Entrypoint []string
 		Labels               map[string]string
+		ExposedPorts         map[string]struct{}
 		Healthcheck          struct{ Test []string }
 	}
 }
