@@ -102,7 +102,7 @@ func TestTheTrialOfAnImportNeedsALogin(t *testing.T) {
 	c := newCluster(t, func(cfg *Config) { cfg.AccessKey = func() ([]byte, error) { return []byte("key"), nil } })
 	c.serveIn("copy", "web")
 	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", Complete: true, InternalNetworks: true})
-	for _, host := range []string{"web-copy.localhost", "web-copy--v1.localhost", "web-81-copy.localhost"} {
+	for _, host := range []string{"web.localhost", "web--v1.localhost", "web-81.localhost"} {
 		c.answers("403 The site at "+host+" needs a login", host, "/")
 		link, err := c.edge.Ticket(host)
 		must.NoError(t, err)
@@ -116,6 +116,6 @@ func TestTheForkOfARestoreTestHasNoVisitors(t *testing.T) {
 	c := newCluster(t, nil)
 	c.serveIn("copy", "web")
 	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", Complete: true, IsTest: true})
-	c.answers("404", "web-copy.localhost", "/")
-	c.answers("404", "web-copy--v1.localhost", "/")
+	c.answers("404", "web.localhost", "/")
+	c.answers("404", "web--v1.localhost", "/")
 }
