@@ -76,14 +76,19 @@ Ready: a. The cluster has 1 server.
 
 Create these records at your DNS provider, and check them with "waypoint operator url check":
 
-NAME                   TYPE  VALUE
-apps.example.com       NS    a.ns.apps.example.com.
-a.ns.apps.example.com  A     203.0.113.1
+NAME                TYPE  VALUE
+*.apps.example.com  A     203.0.113.1
 
 The web UI is at https://203.0.113.1:9702/, and "waypoint ui" logs you in.
 `
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", out.String(), want)
+	}
+	grown := *result
+	grown.Nodes = append(grown.Nodes, &clusterpb.Node{Name: "b", DnsAddr: ":53", PublicAddrs: []string{"203.0.113.2"}})
+	showResult(&out, &grown)
+	if got := out.String(); !strings.Contains(got, "NS    b.ns.apps.example.com.") || !strings.Contains(got, "delete it") {
+		t.Errorf("with a second server:\n%s", got)
 	}
 	result.Nodes[0].DnsAddr = ""
 	if got := fmt.Sprint(dnsRecords(result)); got != "[{*.apps.example.com A 203.0.113.1}]" {

@@ -61,7 +61,7 @@ type dnsRecord struct {
 	Value string `json:"value"`
 }
 
-// dnsRecords returns the records that lead visitors to the cluster: a delegation if the servers answer DNS, and
+// dnsRecords returns the records that lead visitors to the cluster: a delegation if several servers answer DNS, and
 // otherwise a wildcard.
 func dnsRecords(result *setup.Result) []dnsRecord {
 	records := []dnsRecord{}
@@ -73,6 +73,9 @@ func dnsRecords(result *setup.Result) []dnsRecord {
 		return records
 	}
 	servers := zone.NameServers(result.Nodes, domain)
+	if len(result.Nodes) == 1 {
+		servers = nil // There is no other server to which visitors could be sent.
+	}
 	for _, server := range servers {
 		records = append(records, dnsRecord{domain, "NS", server.Host + "."})
 	}
@@ -161,6 +164,10 @@ func showResult(w io.Writer, result *setup.Result) {
 	if records := dnsRecords(result); len(records) > 0 {
 		paragraph(`Create these records at your DNS provider, and check them with "waypoint operator url check":`)
 		showRecords(w, records)
+		if records[0].Type == "NS" && len(result.Nodes) > len(result.Plan.Machines) {
+			paragraph("If you have a record for *.%s, delete it afterward: it cannot keep visitors away from a machine "+
+				"that is off. The NS records need port 53 open, for UDP and TCP.", result.URLs.GetDomain())
+		}
 	} else if !result.URLs.GetOff() && !isKeptAtProvider(result) {
 		paragraph(`To give apps names that visitors find, run "waypoint operator url -domain=apps.example.com".`)
 	}

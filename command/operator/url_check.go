@@ -133,6 +133,8 @@ func showURLReport(w io.Writer, style output.Style, r *check.Report) error {
 		text.WriteString(style.Bad(amount.Count(r.Problems, "problem")+" found.") + "\n")
 	}
 	switch {
+	case r.Single:
+		paragraph("With one server, your DNS host needs only a wildcard:")
 	case r.Provider:
 		paragraph("The servers keep these records at your DNS provider:")
 	case r.Zone && strings.Count(r.Domain, ".") == 1:

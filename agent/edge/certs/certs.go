@@ -73,6 +73,7 @@ type leaderTerm struct {
 	Config
 	lead     leader.Term
 	settings *hostnamepb.Settings
+	lookAt   time.Time // when followDelegation asks DNS again
 	planner
 }
 
@@ -83,7 +84,9 @@ func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
 		watch := state.NewWatchSet()
 		tx := t.Store.Read().Watch(watch)
 		t.followSettings(tx)
+		untilLook := t.followDelegation(ctx, tx)
 		next, wait := t.next(tx, t.Now())
+		wait = min(wait, untilLook)
 		if next.action == idle {
 			watch.WaitTimeout(ctx, max(wait, t.Pause))
 			continue

@@ -45,6 +45,8 @@ type step struct {
 type planner struct {
 	renewals map[string]renewalInfo // by the name of the certificate
 	retryNow map[string]bool        // the names whose orders have failed under earlier settings
+	// undelegated is true if a wildcard record at a DNS host leads to the cluster, so that nobody asks its zone.
+	undelegated bool
 }
 
 func newPlanner() planner {
@@ -118,13 +120,19 @@ func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.T
 	needsNew := serving == nil || p.fromOtherServer(tx, serving)
 	_, parent, _ := strings.Cut(name, ".")
 	inZone := parent == zoneOf(tx)
+	if p.undelegated && name == "*."+zoneOf(tx) {
+		if own != nil {
+			return dropCertificate, now // The row has only a failure, which is no problem any more.
+		}
+		return idle, now
+	}
 	if name != "*."+parent {
 		wildcard := tx.Certificate("*." + parent)
 		wildcardSuffices := fromCurrentServer(tx, wildcard) && now.Before(whenLeft(wildcard, latestLeft))
 		if own != nil && wildcardSuffices {
 			return dropCertificate, now
 		}
-		ordersWildcard := inZone && (wildcard == nil || wildcard.GetOrdered())
+		ordersWildcard := inZone && !p.undelegated && (wildcard == nil || wildcard.GetOrdered())
 		if needsNew && ordersWildcard && wildcard.GetFailures() < maxFailures {
 			// The name waits for the wildcard. A certificate for each app could use up the ACME server's limit
 			// for the domain.

@@ -37,6 +37,8 @@ type Checker struct {
 	// Dial connects to an IP address and port, with "tcp" or "udp".
 	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	Roots *x509.CertPool // the default is the system's root certificates
+
+	single bool // see Report.Single
 }
 
 // State is the result of one check.
@@ -56,6 +58,7 @@ type Report struct {
 	Domain   string   `json:"domain"`
 	Zone     bool     `json:"zone"`               // the servers answer for the domain
 	Provider bool     `json:"provider,omitempty"` // the servers keep the domain's records at a DNS provider
+	Single   bool     `json:"single,omitempty"`   // the domain is not delegated to the only server, which needs no delegation
 	Parent   string   `json:"parent,omitempty"`   // the zone that delegates the domain
 	Problems int      `json:"problems"`           // records, ports and hosts that are not OK
 	Records  []Record `json:"records"`
@@ -92,7 +95,9 @@ type Host struct {
 
 // Run checks everything. After ctx has ended, the report has only failures.
 func (c Checker) Run(ctx context.Context) *Report {
+	c.single = len(c.Nodes) == 1 && c.served() && !c.triesDelegation(ctx)
 	r := &Report{Domain: c.Settings.GetDomain(), Zone: c.served(), Provider: c.atProvider(), Records: []Record{}}
+	r.Single = c.single
 	var parts task.WaitGroup
 	parts.Go(func() {
 		if r.Zone {
@@ -126,7 +131,7 @@ func (c Checker) local() bool { return c.Settings.GetDomain() == "localhost" }
 
 // served reports whether servers answer for the domain.
 func (c Checker) served() bool {
-	return !c.local() && !c.atProvider() && len(zone.NameServers(c.Nodes, c.Settings.GetDomain())) > 0
+	return !c.local() && !c.single && !c.atProvider() && len(zone.NameServers(c.Nodes, c.Settings.GetDomain())) > 0
 }
 
 // atProvider reports whether the servers keep the domain's wildcard at a DNS provider, so that it needs no delegation.

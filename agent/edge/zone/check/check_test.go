@@ -162,3 +162,16 @@ func TestALoadBalancerMayHaveThePublicPort(t *testing.T) {
 	w.finds(1, "*.apps.example.com A 192.0.2.9 ok it forwards", "n1 URLs 192.0.2.1:9704 ok", "n2 URLs 192.0.2.2:9704 ok",
 		"https://example.com/ shop/web ok  }", "https://shop.test/ shop/web failed 192.0.2.9:443: tls: failed to verify certificate")
 }
+
+func TestOneServerNeedsOnlyAWildcard(t *testing.T) {
+	single := func(records string) *world {
+		w := newWorld(t, records)
+		w.Nodes = w.Nodes[:1]
+		w.Nodes[0].DnsAddr = "10.0.0.1:53"
+		return w
+	}
+	single("").finds(1, "*.apps.example.com A 192.0.2.1 missing", "n1 URLs")
+	single("apps NS ns\nwaypoint.apps A 192.0.2.1").finds(0, "*.apps.example.com A 192.0.2.1 ok", "n1 URLs")
+	single("apps NS old.ns.apps").finds(5, "apps.example.com NS n1.ns.apps.example.com. missing",
+		"apps.example.com NS old.ns.apps.example.com. wrong", "n1.ns.apps.example.com A", "n1 URLs", "n1 DNS", "n1 DNS")
+}

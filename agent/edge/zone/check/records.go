@@ -55,6 +55,17 @@ func (c Checker) delegation(ctx context.Context) (parent string, records []Recor
 	return parent, unlessFailed(slices.Concat(records, others, glue), err)
 }
 
+// triesDelegation reports whether the user has delegated the domain to the cluster, even if to a former server.
+func (c Checker) triesDelegation(ctx context.Context) bool {
+	domain := c.Settings.GetDomain()
+	_, found, _ := c.referral(ctx, domain) // If the parent zone does not answer, a resolver may still know.
+	isOurs := func(server zone.NameServer) bool {
+		hasOurAddrs := len(server.Addrs) > 0 && isSubset(server.Addrs, zone.PublicAddrs(c.Nodes...))
+		return hasOurAddrs || strings.HasSuffix(server.Host, ".ns."+domain)
+	}
+	return slices.ContainsFunc(found, isOurs) || c.delegated(ctx)
+}
+
 func indexOfHost(servers []zone.NameServer, host string) int {
 	return slices.IndexFunc(servers, func(s zone.NameServer) bool { return s.Host == host })
 }
