@@ -45,7 +45,7 @@ Changing the number does not change the machines that the cluster has.
 -volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.
 
 For two hours from -patch-window, the cluster does what "waypoint machine patch -all" does, but only while any one
-machine can go off.`,
+machine can go off. A cluster of one machine is patched too, and its sites are down meanwhile.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5
@@ -79,10 +79,23 @@ machine can go off.`,
 				if err != nil {
 					return err
 				}
+				if settings.GetPatchWindow() != "" {
+					noteOutage(ctx, env, cc)
+				}
 				reply := &machinepb.GetSettingsResponse{Settings: settings}
 				return conn.Show(env, reply, func(w io.Writer) error { return showSettings(w, settings) })
 			})
 		},
+	}
+}
+
+// noteOutage says what a window costs a cluster of one machine.
+func noteOutage(ctx context.Context, env *cli.Env, cc cli.Conn) {
+	const note = "Note: with one machine, all sites are down while it installs updates and reboots, " +
+		"usually for a few minutes. A week without updates has no outage."
+	cluster, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
+	if err == nil && len(cluster.GetMachines()) == 1 {
+		fmt.Fprint(env.Stderr, output.Wrap(note, "", noteWidth))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
 )
 
 // Drained reports whether a machine is being drained or is drained, for whatever reason.
@@ -124,4 +125,19 @@ func (tx *Tx) Blocking(spec *jobpb.Spec) iter.Seq[*jobpb.Job] {
 			}
 		}
 	}
+}
+
+// HasOneMachine reports whether the cluster is a single registered machine, so that nothing can take over its work.
+func (tx *Tx) HasOneMachine() bool {
+	machines := tx.Machines()
+	if len(machines) != 1 || len(tx.Nodes()) != 1 {
+		return false
+	}
+	for _, r := range tx.Runners() {
+		inSwarm := r.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED && !r.GetLocal()
+		if inSwarm && r.GetState() == runnerpb.State_STATE_ATTACHED && r.GetHost() != machines[0].GetName() {
+			return false
+		}
+	}
+	return machines[0].GetServer() != ""
 }

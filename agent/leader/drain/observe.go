@@ -28,6 +28,7 @@ type view struct {
 
 	hasSwarm    bool // the cluster has a swarm, to which the machine should belong
 	hasServices bool // something is deployed in the swarm; set only for a machine that lacks its share
+	alone       bool // the cluster has no other machine
 	othersBusy  bool // another machine drains or resumes
 	paused      bool // the last job about the machine has kept new tasks off it
 
@@ -57,6 +58,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		now:        t.Now(),
 		machine:    m,
 		runner:     tx.MachineRunner(name),
+		alone:      tx.HasOneMachine(),
 		othersBusy: holder.GetName() != name && isBusy(holder.GetDrain()),
 	}
 	leavesEngineAlone := v.runner != nil && v.runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED

@@ -131,7 +131,7 @@ func (v view) emptySwarmNode(s *steps, patient bool) {
 	stopping := v.attempts(jobpb.MachineWork_ACTION_DRAIN)
 	hasBegunToStop := stopping.active != nil || stopping.succeeded
 	if patient && !hasBegunToStop {
-		prepared := v.runJob(s, jobpb.MachineWork_ACTION_PREPARE, retryInDrain, "new instances on other machines")
+		prepared := v.alone || v.runJob(s, jobpb.MachineWork_ACTION_PREPARE, retryInDrain, "new instances on other machines")
 		if v.elapsed() < rejoinPatience {
 			s.waiting = append(s.waiting, v.rejoining...)
 		}
@@ -141,7 +141,7 @@ func (v view) emptySwarmNode(s *steps, patient bool) {
 	}
 	v.runJob(s, jobpb.MachineWork_ACTION_DRAIN, retryInDrain, "its containers to stop")
 	if s.submit != nil {
-		s.submit.Force = !patient
+		s.submit.Force = !patient || v.alone
 	}
 }
 

@@ -137,6 +137,11 @@ func (s *step) isHealthy(ctx context.Context) bool {
 func (s *step) fail(ctx context.Context, reason string) {
 	name := s.round.GetMachine()
 	s.stopAt(name, "machine "+name+": "+reason)
+	if s.tx.HasOneMachine() { // Whatever still works there is better than an outage until an admin comes.
+		resume := &commandpb.MachineResume{Name: name}
+		s.afterward = append(s.afterward, &commandpb.Command_MachineResume{MachineResume: resume})
+		return
+	}
 	if s.round.GetRebootOnly() || s.tx.Machine(name).GetDrain().GetPatch() {
 		return
 	}

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/diagnosis/check"
 )
@@ -76,6 +78,7 @@ func (s *step) beginDrain(cluster *machinepb.ListResponse, name string) (obstacl
 	}
 	r := s.round
 	r.Stage = machinepb.PatchRound_STAGE_DRAINING
+	r.Force = r.GetForce() || s.tx.HasOneMachine() // Its apps cannot wait for replacements.
 	r.Machine = name
 	r.DrainId = ids.New()
 	r.Pending = slices.DeleteFunc(r.Pending, func(other string) bool { return other == name })
@@ -135,10 +138,22 @@ func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) str
 			return "machine " + status.GetMachine().GetName() + " is down"
 		}
 	}
+	if isWeekly && s.tx.HasOneMachine() { // Who sets a window for a single machine has accepted its outage.
+		return s.runningJob()
+	}
 	if isWeekly && !result.GetSurvives() {
 		return result.GetSummary()
 	}
 	return interruption(result, name)
+}
+
+// runningJob describes a job that a forced drain might cut off, or returns "".
+func (s *step) runningJob() string {
+	running := s.tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}})
+	if len(running) == 0 {
+		return ""
+	}
+	return "job " + running[0].GetId() + " has not ended"
 }
 
 // interruption says what the drain of a machine would interrupt, or why that is not known.

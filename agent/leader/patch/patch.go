@@ -99,16 +99,18 @@ func (t Task) advance(ctx context.Context, tx *state.Tx, now time.Time) []comman
 	if proto.Equal(s.round, tx.PatchRound()) {
 		return s.commands
 	}
-	return append(s.commands, &commandpb.Command_PatchAdvance{PatchAdvance: &commandpb.PatchAdvance{Round: s.round}})
+	s.commands = append(s.commands, &commandpb.Command_PatchAdvance{PatchAdvance: &commandpb.PatchAdvance{Round: s.round}})
+	return append(s.commands, s.afterward...)
 }
 
 // step is one look at a round. Its methods change the round, and add commands.
 type step struct {
 	Task
-	tx       *state.Tx
-	now      time.Time
-	round    *machinepb.PatchRound
-	commands []commandpb.Kind
+	tx        *state.Tx
+	now       time.Time
+	round     *machinepb.PatchRound
+	commands  []commandpb.Kind
+	afterward []commandpb.Kind // These follow the change of the round.
 }
 
 // lasts reports whether the current stage has taken longer than a limit.

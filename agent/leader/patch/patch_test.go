@@ -51,7 +51,8 @@ func newCluster(t *testing.T) *cluster {
 func clusterOf(t *testing.T, f *rpctest.Fixture) *cluster {
 	check := &machinepb.CheckResponse{Survives: true}
 	c := &cluster{T: t, Fixture: f, listed: &machinepb.ListResponse{Check: check}}
-	for _, name := range []string{"a", "b", "c"} {
+	for _, m := range f.Store.Read().Machines() {
+		name := m.GetName()
 		store := c.row(name).GetFacts().GetStore()
 		c.Report(name, &machinepb.Facts{BootId: "first", Store: store, Packages: &machinepb.Packages{Updates: 1}})
 		c.listed.Machines = append(c.listed.Machines, &machinepb.Status{Machine: c.row(name), Registered: true, Up: true})
@@ -279,5 +280,30 @@ func TestARoundOfRebootsStopsAndLeavesTheWindowsAlone(t *testing.T) {
 		if !strings.Contains(r.GetError(), f.reason) || len(r.GetPending()) != 2 || c.row("b").GetDrain() != nil || !c.opensAfter(week) {
 			t.Errorf("%s: the round is %v, and the drain %v", f.reason, r, c.row("b").GetDrain())
 		}
+	}
+}
+
+func TestAWindowPatchesTheOnlyMachineAndNeverLeavesItDrained(t *testing.T) {
+	single := func() *cluster {
+		f := rpctest.New(t)
+		f.Machine("a", "192.0.2.1")
+		row := proto.CloneOf(f.Store.Read().Machine("a"))
+		row.Server = f.Store.Read().Nodes()[0].GetName()
+		rpctest.Put(f, row)
+		c := clusterOf(t, f)
+		c.listed.Check.Survives = false
+		c.listed.Check.Machines[0].Findings = []*machinepb.Finding{{BlocksDrain: true}}
+		return c
+	}
+	single().wantPatched("a")
+
+	c := single()
+	c.runUntil(installing)
+	c.report("a", func(f *machinepb.Facts) {
+		f.Packages = &machinepb.Packages{DrainId: c.round().GetDrainId(), InstallError: "no mirror"}
+	})
+	c.step()
+	if c.round().GetFailure() == nil || c.Store.Read().Drained("a") {
+		t.Errorf("the round is %v, and the drain %v", c.round(), c.row("a").GetDrain())
 	}
 }

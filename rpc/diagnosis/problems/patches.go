@@ -31,7 +31,7 @@ func (s *scan) checkSecurityUpdates(m *inventory.Machine) {
 	case packages.GetSecurityUpdates() > 0:
 		p.Title = "Machine " + m.Name + " lacks " + amount.Count(packages.GetSecurityUpdates(), "security update")
 		p.Detail = strings.Join(packages.GetSecurityNames(), ", ")
-		p.Remedy = "waypoint machine patch -all"
+		p.Remedy = s.patchCommand()
 		p.Impact = `No window installs updates: "waypoint machine settings -patch-window" sets one.`
 		if window := s.State.MachineSettings().GetPatchWindow(); window != "" {
 			p.Impact = "The window for patching is " + window + "."
@@ -56,7 +56,7 @@ func (s *scan) checkPatchRound() {
 			Title:     "Patching has stopped at machine " + f.GetMachine(),
 			Detail:    f.GetReason(),
 			Impact:    "No window patches any machine meanwhile.",
-			Remedy:    "repair the machine, then: waypoint machine patch -all",
+			Remedy:    "repair the machine, then: " + s.patchCommand(),
 			adminOnly: true,
 		})
 		return
@@ -68,7 +68,7 @@ func (s *scan) checkPatchRound() {
 		Subject:   named("cluster", ""),
 		Title:     "The last window has not patched all machines",
 		Detail:    round.GetError(),
-		Remedy:    "waypoint machine patch -all",
+		Remedy:    s.patchCommand(),
 		Since:     round.GetStageAt(),
 		adminOnly: true,
 	}
@@ -83,4 +83,12 @@ func (s *scan) checkPatchRound() {
 	case round.GetWindowEnd() != nil:
 		s.add(p)
 	}
+}
+
+// patchCommand returns the command that patches all machines. For a single one, that means an outage.
+func (s *scan) patchCommand() string {
+	if s.State.HasOneMachine() {
+		return "waypoint machine patch -all -force"
+	}
+	return "waypoint machine patch -all"
 }
