@@ -2484,7 +2484,11 @@ type CheckResponse struct {
 	Summary string `protobuf:"bytes,4,opt,name=summary,proto3" json:"summary,omitempty"`
 	// survives is true if any one machine can go off with nothing worse than pauses. Unlike safe, it allows apps to
 	// restart elsewhere. Servers of release 0.3 do not set it.
-	Survives      bool `protobuf:"varint,5,opt,name=survives,proto3" json:"survives,omitempty"`
+	Survives bool `protobuf:"varint,5,opt,name=survives,proto3" json:"survives,omitempty"`
+	// only_machine is true if the cluster has one machine, which is not expected to survive.
+	OnlyMachine bool `protobuf:"varint,6,opt,name=only_machine,json=onlyMachine,proto3" json:"only_machine,omitempty"`
+	// backed_up is true if that machine's apps run, and its backups go to a bucket without a known problem.
+	BackedUp      bool `protobuf:"varint,7,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2550,6 +2554,20 @@ func (x *CheckResponse) GetSummary() string {
 func (x *CheckResponse) GetSurvives() bool {
 	if x != nil {
 		return x.Survives
+	}
+	return false
+}
+
+func (x *CheckResponse) GetOnlyMachine() bool {
+	if x != nil {
+		return x.OnlyMachine
+	}
+	return false
+}
+
+func (x *CheckResponse) GetBackedUp() bool {
+	if x != nil {
+		return x.BackedUp
 	}
 	return false
 }
@@ -3593,13 +3611,15 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\x12>\n" +
 	"\vpatch_round\x18\xbe\x06 \x01(\v2\x1c.waypoint.machine.PatchRoundR\n" +
 	"patchRound\"\x0e\n" +
-	"\fCheckRequest\"\xc5\x01\n" +
+	"\fCheckRequest\"\x85\x02\n" +
 	"\rCheckResponse\x123\n" +
 	"\bmachines\x18\x01 \x03(\v2\x17.waypoint.machine.CheckR\bmachines\x125\n" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\x12\x12\n" +
 	"\x04safe\x18\x03 \x01(\bR\x04safe\x12\x18\n" +
 	"\asummary\x18\x04 \x01(\tR\asummary\x12\x1a\n" +
-	"\bsurvives\x18\x05 \x01(\bR\bsurvives\"1\n" +
+	"\bsurvives\x18\x05 \x01(\bR\bsurvives\x12!\n" +
+	"\fonly_machine\x18\x06 \x01(\bR\vonlyMachine\x12\x1b\n" +
+	"\tbacked_up\x18\a \x01(\bR\bbackedUp\"1\n" +
 	"\fTrialRequest\x12!\n" +
 	"\brequired\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\x02R\brequired\"b\n" +
 	"\rTrialResponse\x12\x1a\n" +

@@ -57,7 +57,8 @@ write, builds an image, and runs a container that reaches the others with full-s
 The trial needs an admin's token, but neither ssh nor a registry.
 
 Exit code 0: any one machine can go off with nothing worse than pauses, or nothing has failed in the drill or trial.
-1: otherwise. 3: the check, the drill or the trial could not be made.`,
+A cluster of one machine passes if its backups go to a bucket. 1: otherwise. 3: the check, the drill or the trial could
+not be made.`,
 		Examples: `waypoint machine check
 			waypoint machine check -json
 			waypoint machine check -trial
@@ -98,7 +99,7 @@ func (o *checkOptions) run(ctx context.Context, env *cli.Env, _ []string) error 
 	} else {
 		err = showCheck(env.Stdout, env.Style(env.Stdout), result)
 	}
-	if err == nil && !result.GetSurvives() {
+	if err == nil && !passes(result) {
 		return cli.ExitCode(cli.ExitFailure)
 	}
 	return err
@@ -108,6 +109,10 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 	var text strings.Builder
 	for _, check := range result.GetMachines() {
 		name := output.Escape(check.GetMachine())
+		if result.GetOnlyMachine() {
+			text.WriteString(describeOnlyMachine(check, result.GetBackedUp()))
+			continue
+		}
 		pause := machinepb.LongestPause(check.GetFindings())
 		switch {
 		case slices.ContainsFunc(check.GetFindings(), isHarm):
@@ -123,12 +128,29 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 		text.WriteString("\nAbout the whole cluster:\n" + formatFindings(result.GetFindings()))
 	}
 	paint := style.Bad
-	if result.GetSurvives() {
+	if passes(result) {
 		paint = style.Good
 	}
 	text.WriteString("\n" + paint(output.Escape(result.GetSummary())) + "\n")
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+// describeOnlyMachine says once what the findings about a single machine say for each app.
+func describeOnlyMachine(c *machinepb.Check, isBackedUp bool) string {
+	if len(c.GetFindings()) == 0 {
+		return "" // It is a computer with only a runner.
+	}
+	format := "! If %s goes off, everything stops until it is back.\n"
+	if isBackedUp {
+		format = "+ If %s goes off, everything stops until it is back. If it is lost, so is what its last backups lack.\n"
+	}
+	others := machinepb.DespiteMoreMachines(c.GetFindings())
+	return fmt.Sprintf(format, output.Escape(c.GetMachine())) + formatFindings(others)
+}
+
+func passes(result *machinepb.CheckResponse) bool {
+	return result.GetSurvives() || result.GetBackedUp()
 }
 
 func isHarm(f *machinepb.Finding) bool { return f.IsOutage() || f.IsLoss() }

@@ -39,7 +39,7 @@ func addOutsideView(ctx context.Context, cc cli.Conn, resolvers []string, result
 	}
 	if backups.GetLocation() != "" {
 		result.Findings = append(result.Findings, checkBucket(backups)...)
-	} else if finding := checkSnapshots(members.GetMembers()); finding != nil {
+	} else if finding := checkSnapshots(members.GetMembers()); finding != nil && !result.GetOnlyMachine() {
 		result.Findings = append(result.Findings, finding)
 	}
 	machines, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})

@@ -70,6 +70,9 @@ func readMachine(v *view) (*machinePage, error) {
 			p.Findings = check.GetFindings()
 		}
 	}
+	if answer.GetCheck().GetOnlyMachine() {
+		p.Findings = machinepb.DespiteMoreMachines(p.Findings)
+	}
 	return p, nil
 }
 

@@ -73,6 +73,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 		}
 	}
 	k.checkStores()
+	k.checkOnlyMachine()
 	for _, m := range c.Machines {
 		k.checkPauses(k.forecast(m.Name))
 	}
@@ -133,7 +134,7 @@ func (k *checker) dropDisposable() {
 	}
 }
 
-// Conclude puts the gravest findings first, and sets Safe, Survives and Summary. Whoever adds findings calls it again.
+// Conclude puts the gravest findings first, and sets the verdicts and the summary. Whoever adds findings calls it again.
 func Conclude(result *machinepb.CheckResponse) {
 	var stops, loses []string
 	interrupts := has(result.GetFindings(), machinepb.Finding_EFFECT_STOPS)
@@ -165,6 +166,9 @@ func Conclude(result *machinepb.CheckResponse) {
 	result.Summary = "Any one machine can go off."
 	if !result.GetSurvives() {
 		result.Summary = "Not every machine can go off: " + strings.Join(harms, ", and ") + "."
+	}
+	if result.GetOnlyMachine() {
+		concludeOnlyMachine(result)
 	}
 }
 

@@ -37,6 +37,10 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 	for _, db := range tx.Databases(nil) {
 		g.addDatabase(db)
 	}
+	g.cluster.OneMachine = tx.HasOneMachine()
+	if bucket := tx.Bucket(); bucket.Writable() {
+		g.cluster.State = Backup{Bucket: bucket.Location(), Problem: cmp.Or(tx.BucketObstacle(), tx.ManifestProblem(now))}
+	}
 	settings := tx.URLSettings()
 	if !settings.GetOff() && settings.GetDomain() != "localhost" && len(tx.Hostnames(nil)) > 0 {
 		g.cluster.Domain = settings.GetDomain()

@@ -35,6 +35,9 @@ type Cluster struct {
 	Volumes   []Volume
 	// UsesCopies is true if there is a volume with copies, or if new volumes get copies.
 	UsesCopies bool
+	// OneMachine is true if the cluster is a single registered machine. State is the backup of the cluster's state.
+	OneMachine bool
+	State      Backup
 	// Disposable has the forks and previews, as "project/workspace". Nothing in them needs to survive its machine.
 	Disposable map[string]bool
 	// Memory has the bytes that instances use, by their IDs. Gather leaves it empty, because the state lacks it.
