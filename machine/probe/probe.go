@@ -41,6 +41,8 @@ type Response struct {
 	Listen []string `json:"listen,omitempty"`
 	// Dial has for each endpoint of the request why it has not answered, or "".
 	Dial []string `json:"dial,omitempty"`
+	// RoundTrips has the shortest round trip to each dialed TCP address that has answered. Release 0.4 measures none.
+	RoundTrips map[string]time.Duration `json:"roundTrips,omitempty"`
 }
 
 // Network describes the addresses and routes of a machine.
@@ -76,6 +78,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 			response.Listen = ports.replace(request.Listen, request.Greeting)
 		}
 		response.Dial = dialAll(ctx, request.Dial)
+		response.RoundTrips = measureAll(ctx, request.Dial, response.Dial)
 		if err := responses.Encode(response); err != nil {
 			return fmt.Errorf("write a response: %w", err)
 		}

@@ -63,4 +63,8 @@ func TestProbesTellTheirOwnPortsFromOthers(t *testing.T) {
 	if !slices.Equal(failures, want) {
 		t.Errorf("got %q, want %q", failures, want)
 	}
+	times := ask(Request{Dial: []Endpoint{{Network: "tcp", Addr: addr}, {Network: "tcp", Addr: closed}}}).RoundTrips
+	if len(times) != 1 || times[addr] <= 0 {
+		t.Errorf("the round trips are %v", times)
+	}
 }

@@ -149,7 +149,8 @@ func (s *survey) serversToDial(from *facts) (nodes []*clusterpb.Node) {
 	for _, member := range s.cluster.members {
 		node := member.GetNode()
 		isOwn := from.Node != nil && from.Node.NodeID == node.GetId()
-		if member.GetGossip() == "alive" && !isOwn && node.GetName() != s.replacedServer() {
+		isGone := node.GetName() == s.replacedServer() && s.machineOf(node) == nil
+		if member.GetGossip() == "alive" && !isOwn && !isGone {
 			nodes = append(nodes, node)
 		}
 	}

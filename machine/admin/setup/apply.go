@@ -42,7 +42,7 @@ func (s *Setup) Apply(ctx context.Context) (*Result, error) {
 	steps := []func(context.Context) error{
 		s.prepareMachines, network.openFirewalls, network.allowMesh, s.createCluster, s.saveLogin,
 		restoreSteps{s}.tidy, move.begin, s.configureCluster, s.configureURLs, remember, network.changePublicAddrs,
-		s.startServers, s.startServices, move.leaveSwarm, move.makeSwarm,
+		network.changeProfiles, s.startServers, s.startServices, move.leaveSwarm, move.makeSwarm,
 		s.startRunners, s.awaitVoters, move.finish,
 	}
 	if s.Plan.AwaitsUpgrade {

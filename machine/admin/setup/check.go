@@ -324,7 +324,7 @@ func checkReached(s *survey, p *Plan, m *Machine) (problems Problems) {
 
 func checkReachesServers(s *survey, from *facts, firewallsOpen bool) (problems Problems) {
 	for _, node := range s.serversToDial(from) {
-		server := find(s.all(), func(f *facts) bool { return f.Node != nil && f.Node.NodeID == node.GetId() })
+		server := s.machineOf(node)
 		willOpen := !firewallsOpen && server != nil && server.platform.firewall != ""
 		failure := from.failures[probe.Endpoint{Network: "tcp", Addr: node.GetAddr()}]
 		switch {

@@ -100,6 +100,15 @@ func (c *config) edit(remove []string, add []setting) string {
 	return text + added.String()
 }
 
+// replace is edit for a server that exists. An adopted one must not pass for one that this package has set up.
+func (c *config) replace(remove []string, add []setting) string {
+	text := c.edit(remove, add)
+	if !c.generated() {
+		text = strings.Replace(text, configHeading+"\n", "", 1)
+	}
+	return text
+}
+
 func literal(value any) string {
 	text, isText := value.(string)
 	if !isText {

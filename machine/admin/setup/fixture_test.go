@@ -105,6 +105,7 @@ func adding(t *testing.T, names ...string) *survey {
 func decide(s *survey) (*Plan, Problems) {
 	p := newPlan(s)
 	p.chooseAddresses(s)
+	p.chooseProfile(s)
 	p.describe(s)
 	return p, slices.Concat(checkMachines(s.machines), checkMembership(s), checkPlan(s, p), checkNetwork(s, p, false))
 }

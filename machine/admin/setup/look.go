@@ -98,6 +98,7 @@ func (s *Setup) look(ctx context.Context) (problems Problems) {
 	s.options.Progress("", "checking ports, and whether the machines reach each other")
 	problems = append(problems, s.probePorts(ctx)...)
 	s.Plan.chooseAddresses(s.survey)
+	s.Plan.chooseProfile(s.survey)
 	problems = append(problems, checkPlan(s.survey, s.Plan)...)
 	problems = append(problems, checkNetwork(s.survey, s.Plan, false)...)
 	if s.Plan.MovesSwarm {
@@ -157,7 +158,7 @@ func sshAddr(ctx context.Context, conn *ssh.Conn) netip.Addr {
 func (s *Setup) connectPeers(ctx context.Context) (notes []string) {
 	var machines []*machinepb.Machine
 	var destinations []string
-	for _, status := range s.survey.others() {
+	for _, status := range slices.Concat(s.survey.others(), s.survey.leaving()) {
 		machine := status.GetMachine()
 		switch {
 		case !status.GetUp():
@@ -297,6 +298,7 @@ func (s *Setup) dial(ctx context.Context, from *facts) error {
 	if err != nil {
 		return err
 	}
+	from.roundTrips = response.RoundTrips
 	from.failures = map[probe.Endpoint]string{}
 	for i, failure := range response.Dial {
 		// Two machines may have the same private address. It is good only if each request to it has succeeded.

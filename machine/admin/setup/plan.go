@@ -32,7 +32,11 @@ type Plan struct {
 	// MovesSwarm is true if the swarm is replaced by one in the mesh. That stops all apps until the user has done Todo.
 	MovesSwarm bool              `json:"movesSwarm"`
 	Todo       []*lifecycle.Todo `json:"todo,omitempty"`
+	// RoundTripMillis is the longest round trip between two machines, or 0 if none was measured.
+	RoundTripMillis float64 `json:"roundTripMillis,omitempty"`
 
+	// needsWAN is true if the servers are too far apart for the profile "lan".
+	needsWAN bool
 	// fresh is true if this command, or an interrupted one, creates the cluster. Other clusters keep their behavior.
 	fresh   bool
 	swarm   bool // the runners put their engines into a swarm

@@ -53,11 +53,7 @@ func (c *publicChange) config(m *Machine) string {
 			settings = append(settings, setting{name, netip.AddrPortFrom(local, bound.Port()).String()})
 		}
 	}
-	text := f.serverConfig.edit(names, settings)
-	if !f.serverConfig.generated() { // An adopted server must not pass for one that this package has set up.
-		text = strings.Replace(text, configHeading+"\n", "", 1)
-	}
-	return text
+	return f.serverConfig.replace(names, settings)
 }
 
 // changePublicAddrs restarts the servers that get another public address, one after the other.

@@ -32,6 +32,10 @@ func (p *Plan) serverConfigOf(m *Machine) string {
 	if m.facts.serverConfig.generated() { // The addresses are from an earlier run, and may have changed.
 		remove = append(remove, "advertise", "gossip_advertise", "public_addr")
 	}
+	if p.needsWAN {
+		add = append(filter(add, func(s setting) bool { return s.name != "profile" }), setting{"profile", wanProfile})
+		remove = append(remove, "profile")
+	}
 	if _, localDNS := p.takenPorts(m); localDNS != "" {
 		add = append(filter(add, func(s setting) bool { return s.name != "dns_addr" }), setting{"dns_addr", localDNS})
 		remove = append(remove, "dns_addr")

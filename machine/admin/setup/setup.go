@@ -49,7 +49,7 @@ type Wishes struct {
 	Add bool
 	// Restores is true if the cluster comes from a saved state. Unless it exists already, the caller calls PlanRestore.
 	Restores bool
-	// Replaces names a machine that the caller removes between Look and Apply.
+	// Replaces names a machine that the caller removes: before Apply if it is gone, and otherwise afterward.
 	Replaces string
 	Network  machinepb.Network
 	Servers  int

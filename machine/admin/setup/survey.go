@@ -47,6 +47,8 @@ type facts struct {
 	holders map[port]string
 	// failures has why addresses that this machine has dialed did not answer.
 	failures map[probe.Endpoint]string
+	// roundTrips has the round trips to the addresses that have answered, as host:port.
+	roundTrips map[string]time.Duration
 }
 
 // label names the machine for the user.
@@ -185,4 +187,20 @@ func (s *survey) others() []*machinepb.Status {
 		isGiven := slices.ContainsFunc(s.machines, func(f *facts) bool { return f.Name == name })
 		return !isGiven && name != s.wishes.Replaces
 	})
+}
+
+// leaving returns the machine that is replaced if it still runs, because it then works with its successor for a while.
+func (s *survey) leaving() []*machinepb.Status {
+	return filter(s.cluster.statuses(), func(status *machinepb.Status) bool {
+		m := status.GetMachine()
+		isGiven := slices.ContainsFunc(s.machines, func(f *facts) bool {
+			return f.Name == m.GetName() || f.ID == m.GetSystemId()
+		})
+		return m.GetName() == s.wishes.Replaces && status.GetUp() && !isGiven
+	})
+}
+
+// machineOf returns the machine of a server, or nil if ssh has not reached it.
+func (s *survey) machineOf(node *clusterpb.Node) *facts {
+	return find(s.all(), func(f *facts) bool { return f.Node != nil && f.Node.NodeID == node.GetId() })
 }
