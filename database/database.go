@@ -46,6 +46,8 @@ const (
 	// ActionAlone lets the last member of a database accept writes without a replica. It fails if the member may lack
 	// confirmed writes, unless its argument is "force". With Traits.Asynchronous, it takes effect at the next start.
 	ActionAlone = "alone"
+	// ActionMaintain lets a replica copy the backups that have no bucket from its primary, among other chores.
+	ActionMaintain = "maintain"
 	// ActionReceive gives the first member of a database with a streamed origin its data. It is called three times:
 	// with "ready" until it succeeds, with "data" and the output of ActionExport as its input, and with "end".
 	ActionReceive = "receive"

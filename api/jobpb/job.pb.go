@@ -1640,12 +1640,13 @@ func (x *MachineWork) GetForce() bool {
 type DatabaseWork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	As            string                 `protobuf:"bytes,2,opt,name=as,proto3" json:"as,omitempty"`        // for restore: the name of the new one; for replace: the new name of the former one, or empty
-	At            *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`        // for restore; unset: the end of the archive
-	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`    // for restore: "s3://BUCKET/PATH" in its store, instead of its own backups
-	Image         string                 `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`  // for restore and upgrade: the base image; empty: that of the database
-	With          string                 `protobuf:"bytes,6,opt,name=with,proto3" json:"with,omitempty"`    // for replace: the database that takes its place
-	Force         bool                   `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"` // for replace and destroy: go on although apps lose their database
+	As            string                 `protobuf:"bytes,2,opt,name=as,proto3" json:"as,omitempty"`                       // for restore: the name of the new one; for replace: the new name of the former one, or empty
+	At            *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`                       // for restore; unset: the end of the archive
+	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`                   // for restore: "s3://BUCKET/PATH" in its store, instead of its own backups
+	Image         string                 `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`                 // for restore and upgrade: the base image; empty: that of the database
+	With          string                 `protobuf:"bytes,6,opt,name=with,proto3" json:"with,omitempty"`                   // for replace: the database that takes its place
+	Force         bool                   `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`                // for replace and destroy: go on although apps lose their database
+	MoveTo        string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // for repair: the machine to which its only member moves; since release 0.5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1727,6 +1728,13 @@ func (x *DatabaseWork) GetForce() bool {
 		return x.Force
 	}
 	return false
+}
+
+func (x *DatabaseWork) GetMoveTo() string {
+	if x != nil {
+		return x.MoveTo
+	}
+	return ""
 }
 
 // Lost is an attempt that ended with its runner. The job that follows it removes what is half done, and
@@ -3153,7 +3161,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x0fACTION_ACTIVATE\x10\x02\x12\x11\n" +
 	"\rACTION_SPREAD\x10\x03\x12\x12\n" +
 	"\x0eACTION_PREPARE\x10\x04\x12\x14\n" +
-	"\x0fACTION_EVACUATE\x10\x8e\a\"\xc0\x01\n" +
+	"\x0fACTION_EVACUATE\x10\x8e\a\"\xd9\x01\n" +
 	"\fDatabaseWork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02as\x18\x02 \x01(\tR\x02as\x12*\n" +
@@ -3161,7 +3169,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04from\x12\x1b\n" +
 	"\x05image\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x12\n" +
 	"\x04with\x18\x06 \x01(\tR\x04with\x12\x14\n" +
-	"\x05force\x18\a \x01(\bR\x05force\"^\n" +
+	"\x05force\x18\a \x01(\bR\x05force\x12\x17\n" +
+	"\amove_to\x18\b \x01(\tR\x06moveTo\"^\n" +
 	"\x04Lost\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12+\n" +

@@ -56,7 +56,8 @@ the new machine, which may have the old name and address. It gets copies of volu
 and plain volumes are restored there from their backups. Nothing starts with empty data.
 
 If the old machine still runs, the new one is set up first. The old one is then drained, and its volumes are
-handed over or moved through new backups, so that nothing is lost.
+handed over or moved through new backups, so that nothing is lost. Databases of one member move too. If it is the
+only machine, the command asks again when it is time to change your DNS records.
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine replace b root@e`,

@@ -20,6 +20,9 @@ func RunDatabaseJob(ctx context.Context, j Job) error {
 	case jobpb.Operation_OPERATION_DATABASE_UPGRADE:
 		return upgrade(ctx, j, &databases.Upgrade{Job: Databases(j), Name: name, Image: work.GetImage()})
 	case jobpb.Operation_OPERATION_DATABASE_REPAIR:
+		if to := work.GetMoveTo(); to != "" {
+			return j.Stage("move", name, func() (string, error) { return Databases(j).Move(ctx, name, to) })
+		}
 		return j.Stage("repair", name, func() (string, error) { return Databases(j).Repair(ctx, name, work.GetForce()) })
 	}
 	return j.Stage("restore", work.GetAs(), func() (string, error) {

@@ -150,6 +150,7 @@ func (d departure) planDatabases(s *Summary) (repairs []*databasepb.Status) {
 		affected := len(staying) < len(status.GetMembers())
 		switch {
 		case !affected || status.GetDatabase().GetState() == databasepb.State_STATE_DESTROYING:
+		case d.movesWhole(status):
 		case len(staying) == 0:
 			s.Losses = append(s.Losses, d.lostDatabase(status))
 		default:
@@ -157,6 +158,33 @@ func (d departure) planDatabases(s *Summary) (repairs []*databasepb.Status) {
 		}
 	}
 	return repairs
+}
+
+// movesWhole reports whether the only member of a database moves to the successor of its machine. After an
+// interruption, the database may have a second member there.
+func (d departure) movesWhole(status *databasepb.Status) bool {
+	db := status.GetDatabase()
+	canReplicate := db.GetSpec().GetPlacement().GetSwarm() != "" && !db.GetSpec().GetDisposable()
+	if !d.alive || !d.hasSuccessor || !canReplicate || db.GetState() != databasepb.State_STATE_READY {
+		return false
+	}
+	staying := d.staying(status)
+	isElsewhere := func(m *databasepb.MemberStatus) bool { return m.GetMember().GetHost() != d.to }
+	hasPrimary := status.With(databasepb.Role_ROLE_PRIMARY) != nil
+	hasSource := hasPrimary || len(staying) > 0
+	return hasSource && len(staying) < len(status.GetMembers()) && !slices.ContainsFunc(staying, isElsewhere)
+}
+
+// planWholeDatabases returns the databases for which movesWhole is true, and adds their steps to a summary.
+func (d departure) planWholeDatabases(s *Summary) (moving []*databasepb.Database) {
+	for _, status := range d.cluster.Databases {
+		if d.movesWhole(status) {
+			moving = append(moving, status.GetDatabase())
+			s.step("Copy database %s to %s, and switch over. Its writes pause for some seconds, and nothing is lost.",
+				path(status.GetDatabase().GetApp()), d.to)
+		}
+	}
+	return moving
 }
 
 // staying returns the members of a database that do not leave.
@@ -185,6 +213,9 @@ func (d departure) lostDatabase(status *databasepb.Status) Loss {
 	}
 	if d.alive {
 		loss.Avoid = `remove "members = 1" from its block, and run "waypoint up" while three machines are up`
+	}
+	if d.alive && d.hasSuccessor {
+		loss.Avoid = `make it serve in the swarm, so that it can move: see "waypoint database status"`
 	}
 	if db.GetSpec().GetDisposable() {
 		loss.Avoid = fmt.Sprintf(`it is in a fork or a preview, which "waypoint workspace destroy %s -project=%s" removes`,

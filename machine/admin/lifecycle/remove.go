@@ -41,6 +41,10 @@ type Removal struct {
 	Heir    string
 	Moves   []Move
 	Repairs []*databasepb.Status
+	// Databases have one member, which moves to the successor.
+	Databases []*databasepb.Database
+	// MovesAddress means that the successor has the only server that stays, so that all visitors must be sent there.
+	MovesAddress bool
 }
 
 // PlanRemoval plans the removal or the replacement of a machine. A refusal is errs.Conflict.
@@ -64,6 +68,8 @@ func PlanRemoval(c *Cluster, req RemovalRequest) (*Removal, error) {
 	switch {
 	case p.Alive:
 		p.addSuccessorStep(req)
+		p.planAddress(c, req)
+		p.Databases = data.planWholeDatabases(&p.Summary)
 		p.step("Drain %s.", req.Name)
 		p.Moves = data.planVolumes(&p.Summary)
 		p.addRemovalStep(req)
@@ -154,6 +160,16 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 func (p *Removal) addSuccessorStep(req RemovalRequest) {
 	if req.Successor != "" {
 		p.step("Set up %s.", req.Successor)
+	}
+}
+
+// planAddress sets MovesAddress. The successor may have joined in an earlier run.
+func (p *Removal) planAddress(c *Cluster, req RemovalRequest) {
+	successor := cmp.Or(c.Machine(req.Successor).GetMachine().GetServer(), req.Successor)
+	isThird := func(m *clusterpb.Member) bool { return m.GetNode() != p.Server && m.GetNode().GetName() != successor }
+	p.MovesAddress = req.Successor != "" && p.Server != nil && !slices.ContainsFunc(c.Members, isThird)
+	if p.MovesAddress {
+		p.step("Let you point your DNS records to %s, while both machines serve all sites.", req.Successor)
 	}
 }
 

@@ -165,3 +165,24 @@ func TestNoRemovalLosesAVolumeSilently(t *testing.T) {
 		}
 	})
 }
+
+func TestTheOnlyMemberMovesToTheSuccessor(t *testing.T) {
+	on := func(isDisposable bool, hosts ...string) func(*Cluster) {
+		return func(c *Cluster) {
+			db := c.addDatabase(hosts...).Database
+			db.State = databasepb.State_STATE_READY
+			db.Spec = &databasepb.Spec{Placement: &databasepb.Placement{Swarm: "swarm"}, Disposable: isDisposable}
+		}
+	}
+	replace := RemovalRequest{Reachable: true, Successor: "e"}
+	moves := []string{"Set up e", "Copy database shop/db to e", "Drain c", "!Repair", "!loses", "!DNS"}
+	runRemovals(t, map[string]removalCase{
+		"one member":            {on(false, "c"), replace, moves},
+		"after an interruption": {on(false, "e", "c"), replace, moves},
+		"moved already":         {on(false, "e"), replace, []string{"!Copy"}},
+		"three members":         {on(false, "a", "b", "c"), replace, []string{"Repair", "!Copy"}},
+		"in a fork":             {on(true, "c"), replace, []string{"refused", "workspace destroy"}},
+		"no successor":          {on(false, "c"), RemovalRequest{Reachable: true}, []string{"refused"}},
+		"the only server":       {func(c *Cluster) { c.Members = c.Members[2:] }, replace, []string{"DNS records to e", "Drain c"}},
+	})
+}

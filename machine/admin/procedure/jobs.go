@@ -120,13 +120,7 @@ func (s *Session) restoreData(ctx context.Context, moves []lifecycle.Move, repai
 // repair gives a database members in place of those that have left. If the database has no primary and gets none, only
 // the user can decide which data to go on with.
 func (s *Session) repair(ctx context.Context, db *databasepb.Database) error {
-	err := s.Cluster.RunJob(ctx, &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_DATABASE_REPAIR,
-		Project:   db.GetApp().GetProject(),
-		Workspace: db.GetApp().GetWorkspace(),
-		Target:    &jobpb.Target{},
-		Database:  &jobpb.DatabaseWork{Name: db.Name()},
-	})
+	err := s.Cluster.RunJob(ctx, repairSpec(db))
 	if !errs.Is(err, errs.Conflict) {
 		return err
 	}
@@ -139,4 +133,14 @@ func (s *Session) repair(ctx context.Context, db *databasepb.Database) error {
 	}
 	s.todos = append(s.todos, lifecycle.AfterFailedRepair(db)...)
 	return nil
+}
+
+func repairSpec(db *databasepb.Database) *jobpb.Spec {
+	return &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_DATABASE_REPAIR,
+		Project:   db.GetApp().GetProject(),
+		Workspace: db.GetApp().GetWorkspace(),
+		Target:    &jobpb.Target{},
+		Database:  &jobpb.DatabaseWork{Name: db.Name()},
+	}
 }

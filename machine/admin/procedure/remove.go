@@ -136,6 +136,9 @@ func (r *removal) drain(ctx context.Context) error {
 
 // evacuate drains the machine, and moves its volumes.
 func (r *removal) evacuate(ctx context.Context) error {
+	if err := r.copyToOthers(ctx); err != nil {
+		return err
+	}
 	if err := r.drain(ctx); err != nil {
 		return err
 	}

@@ -56,7 +56,10 @@ func Replace(
 		if err := passLabels(ctx, r.Cluster, name, successor.System.Name); err != nil {
 			return err
 		}
-		return r.Cluster.SaveAddrs(AddAddrs(added.Addrs...))
+		if err := r.Cluster.SaveAddrs(AddAddrs(added.Addrs...)); err != nil {
+			return err
+		}
+		return unfinished(r.confirmAddress(ctx, added))
 	})
 	if err != nil {
 		return nil, err
@@ -67,6 +70,19 @@ func Replace(
 	result := r.result(r.plan.Summary, fmt.Sprintf("The old machine %s is removed. %s", name, r.describeDisk()))
 	result.Successor = added
 	return result, nil
+}
+
+// confirmAddress gives the user time to send visitors to the successor of the only server.
+func (r *removal) confirmAddress(ctx context.Context, added *setup.Result) error {
+	if !r.plan.MovesAddress {
+		return nil
+	}
+	steps := []string{
+		fmt.Sprintf("Give the DNS records that lead to %s the address %s now, and wait for their TTL.",
+			r.request.Name, added.Plan.Machines[0].PublicAddr),
+		fmt.Sprintf("The data then moves, and %s stops answering.", r.request.Name),
+	}
+	return r.Confirm(ctx, lifecycle.Summary{Steps: steps}, "Go on?")
 }
 
 // hasTakenOver reports whether the machine with a name is the successor itself, which an earlier run has begun to add.
