@@ -35,11 +35,7 @@ again. It never overwrites a file. With only -every, -min-keep, -test-every or -
 With -new-key, earlier recovery files open no later backup. The cluster saves all data anew in another folder, and can
 still restore the backups so far.`
 
-const (
-	// storeWait is how long a server may take to try a store.
-	storeWait         = 20 * time.Second
-	firstManifestWait = 2 * time.Minute
-)
+const firstManifestWait = 2 * time.Minute
 
 // BackupSetupCommand returns the command "backup setup".
 func BackupSetupCommand() *cli.Command {
@@ -190,21 +186,16 @@ func (b *BackupSetup) Parse(env *cli.Env) error {
 	return err
 }
 
-func (b *BackupSetup) store(env *cli.Env) (*backuppb.Store, error) {
-	name, dir, isValid := backup.ParseLocation(b.Location)
-	if !isValid {
-		return nil, cli.Usagef("the bucket must be like s3://BUCKET/PATH, not %q", b.Location)
-	}
-	store := &backuppb.Store{Bucket: name, Path: dir}
-	backup.SetEndpoint(store, b.endpoint, b.region)
+func (b *BackupSetup) store(env *cli.Env) (store *backuppb.Store, err error) {
+	var ca []byte
 	if b.caFile != "" {
-		ca, err := os.ReadFile(env.Path(b.caFile))
+		ca, err = os.ReadFile(env.Path(b.caFile))
 		if err != nil {
 			return nil, fmt.Errorf("read the store's certificate authority: %w", err)
 		}
-		store.Ca = string(ca)
 	}
-	if err := backup.CheckStore(store); err != nil {
+	store, err = bucket.ParseStore(b.Location, b.endpoint, b.region, string(ca))
+	if err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
 	return store, nil
@@ -242,14 +233,14 @@ func (b *BackupSetup) Apply(ctx context.Context, cc grpc.ClientConnInterface) (*
 			return nil, err
 		}
 	}
-	answer, err := api.Setup(ctx, b.request, client.Waits(storeWait))
+	answer, err := api.Setup(ctx, b.request, client.Waits(bucket.SetupWait))
 	if err != nil {
 		return nil, fmt.Errorf("set up backups: %w", err)
 	}
 	if b.newKey && answer.GetSettings().GetRecipient() != bucket.RecipientOf(b.request.GetSecrets().GetIdentity()) {
 		return nil, errs.New(errs.Unimplemented, "the key is not replaced: -new-key needs release 0.5 on all servers")
 	}
-	result.noteVersions(answer)
+	result.Protection = bucket.ProtectionOf(answer)
 	if err := result.saveFile(ctx, api); err != nil {
 		return nil, fmt.Errorf("%w\nThe backups are set up, but a lost cluster cannot be restored without that file: "+
 			`run "waypoint backup setup -recovery-file=PATH" now`, err)

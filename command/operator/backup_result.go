@@ -12,38 +12,21 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/backup"
+	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/recovery"
 )
 
 // BackupResult says what a BackupSetup has done.
 type BackupResult struct {
-	Location   string `json:"location"`
-	Versioning string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
-	// DeletesVersions is "yes", "no" or "unknown" for the store's key, if Versioning is "on".
-	DeletesVersions string `json:"deletesVersions,omitempty"`
-	RecoveryFile    string `json:"recoveryFile"`
-	NewKey          bool   `json:"newKey,omitempty"`
-	MarkCleared     bool   `json:"markCleared,omitempty"`
-	EarlierFile     string `json:"earlierFile,omitempty"` // the new name of the file that had this path
-	Every           string `json:"every,omitempty"`       // like the next two, it is empty unless the command has set one of them
-	MinKeep         string `json:"minKeep,omitempty"`
-	TestEvery       string `json:"testEvery,omitempty"`
-}
-
-func (r *BackupResult) noteVersions(answer *bucketpb.SetupResponse) {
-	r.Versioning = map[bucketpb.Versioning]string{
-		bucketpb.Versioning_VERSIONING_UNSPECIFIED: "unknown",
-		bucketpb.Versioning_VERSIONING_OFF:         "off",
-		bucketpb.Versioning_VERSIONING_ON:          "on",
-	}[answer.GetVersioning()]
-	switch deletion := answer.GetVersionDeletion(); {
-	case deletion == bucketpb.VersionDeletion_VERSION_DELETION_ALLOWED:
-		r.Versioning, r.DeletesVersions = "on", "yes"
-	case deletion == bucketpb.VersionDeletion_VERSION_DELETION_REFUSED:
-		r.Versioning, r.DeletesVersions = "on", "no"
-	case r.Versioning == "on":
-		r.DeletesVersions = "unknown"
-	}
+	Location string `json:"location"`
+	bucket.Protection
+	RecoveryFile string `json:"recoveryFile"`
+	NewKey       bool   `json:"newKey,omitempty"`
+	MarkCleared  bool   `json:"markCleared,omitempty"`
+	EarlierFile  string `json:"earlierFile,omitempty"` // the new name of the file that had this path
+	Every        string `json:"every,omitempty"`       // like the next two, it is empty unless the command has set one of them
+	MinKeep      string `json:"minKeep,omitempty"`
+	TestEvery    string `json:"testEvery,omitempty"`
 }
 
 func (r *BackupResult) clearMark(ctx context.Context, cc grpc.ClientConnInterface) error {
@@ -74,14 +57,11 @@ func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterf
 }
 
 func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
-	answer, err := api.GetRecovery(ctx, &bucketpb.GetRecoveryRequest{})
+	file, err := recovery.Fetch(ctx, api)
 	if err != nil {
-		return fmt.Errorf("get the recovery file: %w", err)
+		return err
 	}
-	settings := answer.GetSettings()
-	r.Location = settings.Location()
-	file := &recovery.File{Store: settings.GetStore(), Secrets: answer.GetSecrets(), Folder: settings.GetFolder()}
-	file.Signed = settings.GetSigned()
+	r.Location = file.Store.Location()
 	if r.EarlierFile, err = file.Save(r.RecoveryFile); err != nil {
 		return fmt.Errorf("write the recovery file: %w", err)
 	}
@@ -105,7 +85,7 @@ func (r *BackupResult) Show(w io.Writer) {
 	if r.RecoveryFile == "" {
 		return
 	}
-	if text := r.aboutVersions(); text != "" {
+	if text := r.Describe(); text != "" {
 		fmt.Fprintln(w, text)
 	}
 	fmt.Fprintf(w, "\nThe recovery file is %s.\n", r.RecoveryFile)
@@ -117,22 +97,4 @@ func (r *BackupResult) Show(w io.Writer) {
 	if r.EarlierFile != "" {
 		fmt.Fprintf(w, "It has changed, so renew your copies. The earlier file is now %s.\n", r.EarlierFile)
 	}
-}
-
-// aboutVersions says whether the backups survive somebody who has the store's key. It returns "" if that was not tried.
-func (r *BackupResult) aboutVersions() string {
-	const danger = "root on a machine can delete all backups"
-	switch {
-	case r.DeletesVersions == "no":
-		return "The bucket keeps versions, and this key cannot delete them."
-	case r.DeletesVersions == "yes":
-		return "The bucket keeps versions, but this key can delete them, so " + danger + ". Forbid it s3:DeleteObjectVersion."
-	case r.Versioning == "on":
-		return "The bucket keeps versions. It is unknown whether this key can delete them: make sure that it cannot."
-	case r.Versioning == "off":
-		return "The bucket keeps no versions, so " + danger + ". Turn versioning on, if the store has it."
-	case r.Versioning == "unknown":
-		return "The store does not say whether the bucket keeps versions. If not, " + danger + "."
-	}
-	return ""
 }

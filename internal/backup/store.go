@@ -49,9 +49,11 @@ func ValidEndpoint(endpoint string) bool {
 
 // HasTemporaryKey reports whether the key in an environment belongs to a session that will end.
 func HasTemporaryKey(getenv func(string) string) bool {
-	const temporaryPrefix = "ASIA" // The IDs that AWS STS gives out begin with these letters.
-	return getenv("AWS_SESSION_TOKEN") != "" || strings.HasPrefix(getenv("AWS_ACCESS_KEY_ID"), temporaryPrefix)
+	return getenv("AWS_SESSION_TOKEN") != "" || IsTemporaryKey(getenv("AWS_ACCESS_KEY_ID"))
 }
+
+// IsTemporaryKey reports whether the ID of a key begins like those that AWS STS gives out.
+func IsTemporaryKey(id string) bool { return strings.HasPrefix(id, "ASIA") }
 
 // CheckStore returns errs.Invalid unless a store can be the cluster's.
 func CheckStore(store *backuppb.Store) error {

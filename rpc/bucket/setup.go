@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -23,8 +22,6 @@ const (
 	bucketVersion = 6
 	// scheduleVersion is the version from which all servers know the bucket's schedule, new keys and marks.
 	scheduleVersion = 7
-	// tryTimeout limits all requests with which Setup tries a store.
-	tryTimeout = 20 * time.Second
 )
 
 // Setup tries a store, and makes it the cluster's bucket.
@@ -41,7 +38,7 @@ func (s *Service) Setup(ctx context.Context, req *bucketpb.SetupRequest) (*bucke
 	if err := s.checkSetup(tx, req); err != nil {
 		return nil, err
 	}
-	trying, cancel := context.WithTimeoutCause(ctx, tryTimeout, fmt.Errorf("no answer within %s", tryTimeout))
+	trying, cancel := context.WithTimeoutCause(ctx, bucket.SetupWait, fmt.Errorf("no answer within %s", bucket.SetupWait))
 	defer cancel()
 	folder, err := chooseFolder(trying, tx.Bucket(), req)
 	if err != nil {

@@ -4,6 +4,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -44,6 +45,16 @@ type File struct {
 	Folder string
 	// Signed is true if the cluster signed its manifests when the file was written.
 	Signed bool
+}
+
+// Fetch asks a cluster for its recovery file.
+func Fetch(ctx context.Context, api bucketpb.BucketServiceClient) (*File, error) {
+	answer, err := api.GetRecovery(ctx, &bucketpb.GetRecoveryRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("get the recovery file: %w", err)
+	}
+	settings := answer.GetSettings()
+	return &File{Store: settings.GetStore(), Secrets: answer.GetSecrets(), Folder: settings.GetFolder(), Signed: settings.GetSigned()}, nil
 }
 
 // Read reads a recovery file. The error for a missing file wraps fs.ErrNotExist.
@@ -139,9 +150,15 @@ func (f *File) document() document {
 // Client returns a client that only reads the bucket.
 func (f *File) Client() (*bucket.Client, error) { return bucket.New(f.Store, f.Secrets, "") }
 
+// Encode returns the text of the file.
+func (f *File) Encode() ([]byte, error) {
+	text, err := f.document().encode()
+	return append(text, '\n'), err
+}
+
 // Create writes a new file that only its owner can read. It fails with fs.ErrExist if the path is taken.
 func (f *File) Create(path string) error {
-	text, err := f.document().encode()
+	text, err := f.Encode()
 	if err != nil {
 		return err
 	}
@@ -149,7 +166,7 @@ func (f *File) Create(path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(append(text, '\n'))
+	_, err = file.Write(text)
 	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
