@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/internal/wait"
+	"waypoint/test/chromium"
 	"waypoint/test/dockerd"
 )
 
@@ -24,38 +25,38 @@ func TestLossesComeBackInABrowser(t *testing.T) {
 	s.setUpBucket(s.startStore())
 	s.loseATable(b)
 	s.loseAVersion(b)
-	b.open("/p/shop")
-	b.picture("project")
-	b.press("All backups")
-	b.shows("Released web v2", "in the bucket", "on the machines")
-	b.picture("backups")
-	b.open("/jobs")
-	b.shows("Restore uploads:/colors/amber of shop", "Restore database db of shop", "Back up shop")
-	b.picture("jobs")
+	b.Open("/p/shop")
+	b.Picture("project")
+	b.Press("All backups")
+	b.Shows("Released web v2", "in the bucket", "on the machines")
+	b.Picture("backups")
+	b.Open("/jobs")
+	b.Shows("Restore uploads:/colors/amber of shop", "Restore database db of shop", "Back up shop")
+	b.Picture("jobs")
 }
 
 // restore answers the question, which must have the texts, and waits for the result.
 func (b *browser) restore(name string, texts ...string) {
 	b.t.Helper()
-	b.shows(append(texts, "Restore it?")...)
-	b.picture(name + "-question")
-	b.press("Restore")
-	b.awaitJob()
-	b.picture(name + "-job")
+	b.Shows(append(texts, "Restore it?")...)
+	b.Picture(name + "-question")
+	b.Press("Restore")
+	b.AwaitJob()
+	b.Picture(name + "-job")
 }
 
 // undo undoes the last restore from the project's page.
 func (b *browser) undo(name string, texts ...string) {
 	b.t.Helper()
-	b.open("/p/shop")
-	b.press("Undo")
+	b.Open("/p/shop")
+	b.Press("Undo")
 	b.restore(name+"-undo", texts...)
 }
 
 func (s shop) loseAnUpload(b *browser) {
-	b.open("/p/shop")
-	b.press("Back up now")
-	b.awaitJob()
+	b.Open("/p/shop")
+	b.Press("Back up now")
+	b.AwaitJob()
 	s.shell("cd /uploads/colors; rm amber; echo later >later")
 	wantFiles := func(want string) {
 		s.Helper()
@@ -63,19 +64,19 @@ func (s shop) loseAnUpload(b *browser) {
 			s.Fatalf("the files have %q, want %q", got, want)
 		}
 	}
-	b.press("Open shop")
-	b.press("Requested backup")
-	b.picture("backup")
-	b.press("Files of uploads")
-	b.press("colors/")
-	b.picture("files")
-	if got := b.text(`fetch(document.querySelector("[aria-label='Download amber']").href).then(r => r.text())`); got != "amber\n" {
+	b.Press("Open shop")
+	b.Press("Requested backup")
+	b.Picture("backup")
+	b.Press("Files of uploads")
+	b.Press("colors/")
+	b.Picture("files")
+	if got := b.Text(`fetch(document.querySelector("[aria-label='Download amber']").href).then(r => r.text())`); got != "amber\n" {
 		s.Fatalf("the download has %q", got)
 	}
-	b.press("Restore amber")
+	b.Press("Restore amber")
 	b.restore("upload", "uploads:/colors/amber comes back", "on the machines")
 	wantFiles("amber later")
-	b.press("Undo")
+	b.Press("Undo")
 	b.restore("upload-undo", "those that the backup lacks are deleted")
 	wantFiles("later")
 	s.shell("cd /uploads/colors; rm later; echo amber >amber")
@@ -87,11 +88,11 @@ func (s shop) loseATable(b *browser) {
 	at := time.Now().UTC().Truncate(time.Second).Add(time.Second)
 	wait.For(s, patience, "the second to which the database returns has passed", func() bool { return time.Since(at) > time.Second })
 	s.sql("db", "DROP TABLE colors")
-	b.open("/data/shop/database/db")
-	b.press("Restore to")
-	b.fill("at", at.Format(time.DateTime))
-	b.picture("time")
-	b.press("Continue")
+	b.Open("/data/shop/database/db")
+	b.Press("Restore to")
+	b.Fill("at", at.Format(time.DateTime))
+	b.Picture("time")
+	b.Press("Continue")
 	b.restore("table", "Database db returns to "+at.Format(time.DateTime))
 	s.wantData("old", "amber", "blue")
 	b.undo("table", "Database db returns to")
@@ -104,11 +105,25 @@ func (s shop) loseATable(b *browser) {
 func (s shop) loseAVersion(b *browser) {
 	s.up("busybox", "new")
 	s.paint("coral")
-	b.open("/projects/shop/backups")
-	b.press("Backup before up of web/v2")
-	b.press("Restore the whole site")
+	b.Open("/projects/shop/backups")
+	b.Press("Backup before up of web/v2")
+	b.Press("Restore the whole site")
 	b.restore("site", "Workspace default of project shop returns to", "are dropped")
 	s.wantData("old", "amber", "blue")
 	b.undo("site", "Workspace default of project shop returns to")
 	s.wantData("new", "amber", "blue", "coral")
+}
+
+type browser struct {
+	*chromium.Browser
+	t *testing.T
+}
+
+// openBrowser starts Chromium, and logs in.
+func (s shop) openBrowser() *browser {
+	b := chromium.Start(s.T, "https://"+s.cluster.Nodes[0].HTTP)
+	b.Open("/")
+	b.Fill("token", s.cluster.Token)
+	b.Press("Log in")
+	return &browser{b, s.T}
 }
