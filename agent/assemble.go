@@ -265,7 +265,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
 		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),
-		rpcauth.New(rpcauth.Config{State: replicated}),
+		rpcauth.New(rpcauth.Config{State: replicated, URLs: a.uiURLs}),
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
 		rpcrecipe.New(rpcrecipe.Config{State: replicated, Keyring: keyring}),

@@ -105,6 +105,17 @@ func (a *Agent) newUI() (err error) {
 	return err
 }
 
+// uiURLs implements rpc/auth.Config.URLs.
+func (a *Agent) uiURLs(tx *state.Tx) (uiURL, webURL string) { return a.edge.UIURL(), a.webURL(tx) }
+
+// uiForEdge returns the web UI without the port's other routes, or nil if the port is closed. The UI need not exist yet.
+func (p *httpPort) uiForEdge() http.Handler {
+	if p.listener == nil {
+		return nil
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.ui.ServeHTTP(w, r) })
+}
+
 // stop finishes the running requests, and ends the live updates of open pages.
 func (p *httpPort) stop(ctx context.Context) error {
 	err := p.server.Stop(ctx) // The server stops first, so that no page is opened while the UI closes.

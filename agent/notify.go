@@ -37,8 +37,8 @@ func (a *Agent) newNotifier(store *state.Store) notify.Notifier {
 	}
 }
 
-// webURL returns the URL at which users most likely reach the web UI: the one for single sign-on, or else the address
-// of a server. It returns "" if no server has the web UI.
+// webURL returns the URL at which users most likely reach the web UI: the one for single sign-on, the one in the
+// cluster's domain, or else the address of a server. It returns "" if no server has the web UI.
 func (a *Agent) webURL(tx *state.Tx) string {
 	var settings ssopb.Settings
 	plain, err := a.cluster.Secrets.Keyring.Open(tx.Secret(state.SSOSecret), state.SecretAAD(state.SSOSecret))
@@ -47,6 +47,9 @@ func (a *Agent) webURL(tx *state.Tx) string {
 	}
 	if err == nil && settings.GetUrl() != "" {
 		return settings.GetUrl()
+	}
+	if url := a.edge.UIURL(); url != "" {
+		return url
 	}
 	// This server comes first, because it is known to run.
 	for _, node := range append([]*clusterpb.Node{tx.Node(a.cluster.Self.GetId())}, tx.Nodes()...) {

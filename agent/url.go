@@ -86,6 +86,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		Confirm:  a.confirmWrites,
 		Activity: a.activity,
 		WebURL:   func() string { return a.webURL(store.Read()) },
+		UI:       a.http.uiForEdge(),
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),

@@ -15,7 +15,6 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/client/exec"
 	"waypoint/command/oldhost"
-	"waypoint/command/operator"
 	"waypoint/errs"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/compose"
@@ -43,7 +42,7 @@ func (i *importer) checkDomains(ctx context.Context) error {
 	ctx, stop := i.env.Interruptible(ctx, jobSignals()...)
 	defer stop()
 	var cluster check.Checker
-	if err := operator.PrepareChecker(ctx, i.cc, &cluster); err != nil {
+	if err := cluster.Load(ctx, i.cc); err != nil {
 		return err
 	}
 	// The files say what will be deployed, since the user may have edited them after the trial.

@@ -13,7 +13,6 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
-	"waypoint/command/operator"
 	"waypoint/command/output"
 	"waypoint/errs"
 )
@@ -111,7 +110,7 @@ func (r importReport) writeNextStep(w io.Writer, source string) {
 // dnsRecords returns the records that lead the workspace's own domains to the servers.
 func (i *importer) dnsRecords(ctx context.Context, workspace string) ([]dnsRecord, error) {
 	var cluster check.Checker
-	err := operator.PrepareChecker(ctx, i.cc, &cluster)
+	err := cluster.Load(ctx, i.cc)
 	serving := slices.DeleteFunc(cluster.Nodes, func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
 	records := []dnsRecord{}
 	for _, h := range cluster.Hostnames {

@@ -74,10 +74,15 @@ func (o *op) sessionToken(asked *authpb.Token) (*authpb.Token, error) {
 	if !o.active(nodeVersion2) {
 		return nil, tooNew(o.Meta().NodeVersion)
 	}
+	token := proto.CloneOf(asked)
+	if own.GetSession() && own.GetLink() != asked.GetLink() && o.active(nodeVersion7) {
+		// A link becomes a session, or takes one to another address. All of them end with the user's own token.
+		own = o.Token(own.GetCreatedBy())
+		token.CreatedBy = own.GetId()
+	}
 	if own == nil || own.GetSession() {
 		return nil, errs.New(errs.PermissionDenied, "log in with a token from \"waypoint token create\"")
 	}
-	token := proto.CloneOf(asked)
 	token.Subject = own.GetSubject()
 	token.Role = own.GetRole()
 	token.Projects = own.GetProjects()

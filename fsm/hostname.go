@@ -200,6 +200,9 @@ func urlSettingsSet(o *op, c *commandpb.URLSettingsSet) (*commandpb.Result, erro
 	if c.GetSettings() == nil {
 		return nil, errs.New(errs.Invalid, "there are no settings of the URL service to set")
 	}
+	if c.GetSettings().UiOff != nil && !o.active(nodeVersion7) {
+		return nil, tooNew(o.Meta().NodeVersion) // No server proposes this.
+	}
 	old := o.URLSettings()
 	row := proto.CloneOf(old)
 	directory := c.GetSettings().AcmeDirectory

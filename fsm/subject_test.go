@@ -163,6 +163,28 @@ func TestATokenMakesNoTokenThatAllowsMore(t *testing.T) {
 	m.ok(m.as("blogger", &commandpb.TokenRevoke{Id: "blogger"}))
 }
 
+func TestALinkStartsOneSession(t *testing.T) {
+	m := newShop(t)
+	m.withTokens()
+	start := func(by, id string, link bool, lifetime time.Duration) *commandpb.Result {
+		return m.as(by, &commandpb.TokenCreate{Token: &authpb.Token{
+			Id: id, Kind: authpb.TokenKind_TOKEN_KIND_USER, Session: true, Link: link,
+			Role: authpb.Role_ROLE_ADMIN, ExpiresAt: timestamppb.New(m.now.Add(lifetime)),
+		}})
+	}
+	m.ok(start("blogger", "link", true, time.Hour))
+	m.refused(errs.PermissionDenied, start("link", "copy", true, time.Hour))
+	m.ok(start("link", "session", false, 12*time.Hour))
+	m.refused(errs.Unauthenticated, start("link", "second", false, time.Hour))
+	got := m.store.Read().Token("session")
+	if got.GetRole() != authpb.Role_ROLE_DEVELOPER || got.GetExpiresAt().AsTime().Sub(m.now) < 11*time.Hour {
+		t.Errorf("the session's token is %v", got)
+	}
+	m.ok(start("session", "onward", true, time.Hour))
+	m.ok(m.do(&commandpb.TokenRevoke{Id: "blogger"}))
+	m.refused(errs.Unauthenticated, start("onward", "late", false, time.Hour))
+}
+
 func TestASessionEndsWithTheTokenOfItsLogin(t *testing.T) {
 	m := newShop(t)
 	m.withTokens()

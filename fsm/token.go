@@ -22,6 +22,9 @@ func tokenCreate(o *op, c *commandpb.TokenCreate) (*commandpb.Result, error) {
 	if err := insertToken(o, token, o.command.GetTokenId()); err != nil {
 		return nil, err
 	}
+	if o.caller.token.GetLink() {
+		revoke(o, o.caller.token)
+	}
 	return done(c.GetToken().GetId()), nil
 }
 
@@ -56,6 +59,7 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 		row.DestroyedProjects = token.GetDestroyedProjects()
 		row.Workspaces = token.GetWorkspaces()
 	}
+	row.Link = token.GetLink() && o.active(nodeVersion7)
 	row.CreatedBy = cmp.Or(row.CreatedBy, creator)
 	state.Put(o.WriteTx, row)
 	return nil

@@ -69,6 +69,8 @@ type Config struct {
 
 	// Webhooks answers requests below WebhookPath, whatever their host. If it is nil, apps get these requests.
 	Webhooks http.Handler
+	// UI answers the requests for hostnamepb.Settings.UIHost. It may be nil.
+	UI http.Handler
 	// WebURL returns the URL of the web UI, where the visitors of previews log in, or "". It may be nil.
 	WebURL func() string
 	// Activity may be nil if no app sleeps.
@@ -181,6 +183,8 @@ func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.Han
 		e.identify(w)
 	case e.cfg.Webhooks != nil && strings.HasPrefix(r.URL.Path, WebhookPath):
 		e.cfg.Webhooks.ServeHTTP(w, r)
+	case e.isUIHost(r.Host):
+		e.serveUI(w, r)
 	case !e.awaitRoute(r):
 		starting().write(w, r)
 	default:

@@ -42,7 +42,7 @@ func (e *Edge) newClientListener(raw net.Listener) *clientListener {
 		Listener: raw,
 		edge:     e,
 		tls: &tls.Config{
-			GetConfigForClient: e.challengeTLS,
+			GetConfigForClient: e.specialTLS,
 			GetCertificate:     certificateFor,
 			NextProtos:         []string{"h2", "http/1.1"},
 		},
@@ -50,6 +50,16 @@ func (e *Edge) newClientListener(raw net.Listener) *clientListener {
 		ready:     make(chan net.Conn),
 		closed:    make(chan struct{}),
 	}
+}
+
+// specialTLS returns the configuration for the handshake of a challenge or of the web UI, and nil for all others.
+func (e *Edge) specialTLS(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	config, err := e.challengeTLS(hello)
+	if config != nil || err != nil || !e.isUIHost(hello.ServerName) {
+		return config, err
+	}
+	// The UI gets no HTTP/2, with which a browser would stay for minutes at a node that has fallen silent.
+	return &tls.Config{GetCertificate: e.certificateFor}, nil
 }
 
 // Accept implements net.Listener. It returns a *tls.Conn for clients that speak TLS.

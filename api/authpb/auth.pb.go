@@ -174,7 +174,9 @@ type Token struct {
 	DestroyedProjects map[string]uint32 `protobuf:"bytes,19,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// workspaces limits a user token to workspaces, since node version 5. Each entry is a name, or the beginning of
 	// names followed by "*". They are sorted; empty: all.
-	Workspaces    []string `protobuf:"bytes,20,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	Workspaces []string `protobuf:"bytes,20,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	// link is set for a session that is in a link. It ends when it starts the browser's session. Since node version 7.
+	Link          bool `protobuf:"varint,800,opt,name=link,proto3" json:"link,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -349,6 +351,13 @@ func (x *Token) GetWorkspaces() []string {
 	return nil
 }
 
+func (x *Token) GetLink() bool {
+	if x != nil {
+		return x.Link
+	}
+	return false
+}
+
 type CreateTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          TokenKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=waypoint.auth.TokenKind" json:"kind,omitempty"` // user or runner
@@ -360,6 +369,7 @@ type CreateTokenRequest struct {
 	Labels        map[string]string      `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Role          Role                   `protobuf:"varint,8,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"` // of a user; unset: developer
 	Projects      []string               `protobuf:"bytes,9,rep,name=projects,proto3" json:"projects,omitempty"`                  // of a user; empty: those of the caller's own token
+	Link          bool                   `protobuf:"varint,800,opt,name=link,proto3" json:"link,omitempty"`                       // of a session; see Token
 	Session       bool                   `protobuf:"varint,10,opt,name=session,proto3" json:"session,omitempty"`                  // of a user; see Token
 	Workspaces    []string               `protobuf:"bytes,11,rep,name=workspaces,proto3" json:"workspaces,omitempty"`             // of a user; empty: those of the caller's own token
 	unknownFields protoimpl.UnknownFields
@@ -457,6 +467,13 @@ func (x *CreateTokenRequest) GetProjects() []string {
 		return x.Projects
 	}
 	return nil
+}
+
+func (x *CreateTokenRequest) GetLink() bool {
+	if x != nil {
+		return x.Link
+	}
+	return false
 }
 
 func (x *CreateTokenRequest) GetSession() bool {
@@ -771,8 +788,12 @@ type WhoAmIResponse struct {
 	DestroyedProjects  []string               `protobuf:"bytes,6,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty"`         // those of projects for which the token is no longer good
 	Workspaces         []string               `protobuf:"bytes,7,rep,name=workspaces,proto3" json:"workspaces,omitempty"`                                                // empty: all
 	CanLimitWorkspaces bool                   `protobuf:"varint,400,opt,name=can_limit_workspaces,json=canLimitWorkspaces,proto3" json:"can_limit_workspaces,omitempty"` // all servers enforce the workspaces of a token
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// ui_url is that of the web UI in the cluster's domain, without a final slash. It is empty until HTTPS works there.
+	UiUrl string `protobuf:"bytes,800,opt,name=ui_url,json=uiUrl,proto3" json:"ui_url,omitempty"`
+	// web_url is where the links in notifications lead, which may be the HTTPS port of a server.
+	WebUrl        string `protobuf:"bytes,801,opt,name=web_url,json=webUrl,proto3" json:"web_url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WhoAmIResponse) Reset() {
@@ -861,11 +882,25 @@ func (x *WhoAmIResponse) GetCanLimitWorkspaces() bool {
 	return false
 }
 
+func (x *WhoAmIResponse) GetUiUrl() string {
+	if x != nil {
+		return x.UiUrl
+	}
+	return ""
+}
+
+func (x *WhoAmIResponse) GetWebUrl() string {
+	if x != nil {
+		return x.WebUrl
+	}
+	return ""
+}
+
 var File_api_authpb_auth_proto protoreflect.FileDescriptor
 
 const file_api_authpb_auth_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\a\n" +
+	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\a\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x18\n" +
@@ -897,13 +932,14 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x12destroyed_projects\x18\x13 \x03(\v2+.waypoint.auth.Token.DestroyedProjectsEntryR\x11destroyedProjects\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x14 \x03(\tR\n" +
-	"workspaces\x1a9\n" +
+	"workspaces\x12\x13\n" +
+	"\x04link\x18\xa0\x06 \x01(\bR\x04link\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
 	"\x16DestroyedProjectsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x91\x04\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x04\n" +
 	"\x12CreateTokenRequest\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x1f\n" +
 	"\asubject\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\x01R\asubject\x12'\n" +
@@ -914,7 +950,8 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x04host\x18\x06 \x01(\tR\x04host\x12K\n" +
 	"\x06labels\x18\a \x03(\v2-.waypoint.auth.CreateTokenRequest.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x12'\n" +
 	"\x04role\x18\b \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12 \n" +
-	"\bprojects\x18\t \x03(\tB\x04\x80\xe1\x18dR\bprojects\x12\x18\n" +
+	"\bprojects\x18\t \x03(\tB\x04\x80\xe1\x18dR\bprojects\x12\x13\n" +
+	"\x04link\x18\xa0\x06 \x01(\bR\x04link\x12\x18\n" +
 	"\asession\x18\n" +
 	" \x01(\bR\asession\x12$\n" +
 	"\n" +
@@ -938,7 +975,7 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
 	"\x13RevokeTokenResponse\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"\x0f\n" +
-	"\rWhoAmIRequest\"\xa0\x02\n" +
+	"\rWhoAmIRequest\"\xd2\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x19\n" +
@@ -949,7 +986,9 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\n" +
 	"workspaces\x18\a \x03(\tR\n" +
 	"workspaces\x121\n" +
-	"\x14can_limit_workspaces\x18\x90\x03 \x01(\bR\x12canLimitWorkspaces*\xcf\x01\n" +
+	"\x14can_limit_workspaces\x18\x90\x03 \x01(\bR\x12canLimitWorkspaces\x12\x16\n" +
+	"\x06ui_url\x18\xa0\x06 \x01(\tR\x05uiUrl\x12\x18\n" +
+	"\aweb_url\x18\xa1\x06 \x01(\tR\x06webUrl*\xcf\x01\n" +
 	"\tTokenKind\x12\x1a\n" +
 	"\x16TOKEN_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fTOKEN_KIND_USER\x10\x01\x12\x15\n" +

@@ -271,8 +271,10 @@ type Settings struct {
 	// Since node version 4.
 	Caa *string `protobuf:"bytes,6,opt,name=caa,proto3,oneof" json:"caa,omitempty"`
 	// External Account Binding (RFC 8555, 7.3.4) with that server; ignored in requests. Since node version 4.
-	AcmeEabId     *string `protobuf:"bytes,20,opt,name=acme_eab_id,json=acmeEabId,proto3,oneof" json:"acme_eab_id,omitempty"`          // empty: none
-	SealedEabKey  []byte  `protobuf:"bytes,21,opt,name=sealed_eab_key,json=sealedEabKey,proto3,oneof" json:"sealed_eab_key,omitempty"` // base64url, sealed; not in answers
+	AcmeEabId    *string `protobuf:"bytes,20,opt,name=acme_eab_id,json=acmeEabId,proto3,oneof" json:"acme_eab_id,omitempty"`          // empty: none
+	SealedEabKey []byte  `protobuf:"bytes,21,opt,name=sealed_eab_key,json=sealedEabKey,proto3,oneof" json:"sealed_eab_key,omitempty"` // base64url, sealed; not in answers
+	// ui_off keeps the web UI away from the ports of apps. Since node version 7.
+	UiOff         *bool `protobuf:"varint,800,opt,name=ui_off,json=uiOff,proto3,oneof" json:"ui_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +363,13 @@ func (x *Settings) GetSealedEabKey() []byte {
 		return x.SealedEabKey
 	}
 	return nil
+}
+
+func (x *Settings) GetUiOff() bool {
+	if x != nil && x.UiOff != nil {
+		return *x.UiOff
+	}
+	return false
 }
 
 // Certificate serves hosts over HTTPS.
@@ -1730,7 +1739,7 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x129\n" +
 	"\n" +
 	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x12\n" +
-	"\x04port\x18\x04 \x01(\rR\x04port\"\x92\x03\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\"\xba\x03\n" +
 	"\bSettings\x12\x1b\n" +
 	"\x06domain\x18\x01 \x01(\tH\x00R\x06domain\x88\x01\x01\x12\x15\n" +
 	"\x03off\x18\x02 \x01(\bH\x01R\x03off\x88\x01\x01\x121\n" +
@@ -1740,7 +1749,8 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\x06public\x18\x05 \x01(\tH\x04R\x06public\x88\x01\x01\x12\x1c\n" +
 	"\x03caa\x18\x06 \x01(\tB\x05\xf8\xe0\x18\x80\bH\x05R\x03caa\x88\x01\x01\x12#\n" +
 	"\vacme_eab_id\x18\x14 \x01(\tH\x06R\tacmeEabId\x88\x01\x01\x120\n" +
-	"\x0esealed_eab_key\x18\x15 \x01(\fB\x05\xf8\xe0\x18\x80\x10H\aR\fsealedEabKey\x88\x01\x01B\t\n" +
+	"\x0esealed_eab_key\x18\x15 \x01(\fB\x05\xf8\xe0\x18\x80\x10H\aR\fsealedEabKey\x88\x01\x01\x12\x1b\n" +
+	"\x06ui_off\x18\xa0\x06 \x01(\bH\bR\x05uiOff\x88\x01\x01B\t\n" +
 	"\a_domainB\x06\n" +
 	"\x04_offB\x11\n" +
 	"\x0f_acme_directoryB\r\n" +
@@ -1748,7 +1758,8 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\a_publicB\x06\n" +
 	"\x04_caaB\x0e\n" +
 	"\f_acme_eab_idB\x11\n" +
-	"\x0f_sealed_eab_key\"\xc5\x03\n" +
+	"\x0f_sealed_eab_keyB\t\n" +
+	"\a_ui_off\"\xc5\x03\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x14\n" +

@@ -15,7 +15,6 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
-	"waypoint/command/operator"
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -118,7 +117,7 @@ func (d *driller) prepare(ctx context.Context) error {
 		}
 	}
 	var cluster zonecheck.Checker
-	if err := operator.PrepareChecker(ctx, d.cc, &cluster); err != nil {
+	if err := cluster.Load(ctx, d.cc); err != nil {
 		return err
 	}
 	d.servers = cluster.Nodes

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
-	"waypoint/command/operator"
 	"waypoint/errs"
 	"waypoint/rpc/diagnosis/check"
 )
@@ -47,7 +46,7 @@ func addOutsideView(ctx context.Context, cc cli.Conn, resolvers []string, result
 		return fmt.Errorf("list the machines: %w", err)
 	}
 	checker := zonecheck.Checker{Resolvers: resolvers, Dial: (&net.Dialer{}).DialContext}
-	if err := operator.PrepareChecker(ctx, cc, &checker); err != nil {
+	if err := checker.Load(ctx, cc); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, lookupLimit)

@@ -13,13 +13,10 @@ import (
 	"waypoint/errs"
 )
 
-// letsEncrypt is the ACME directory of Let's Encrypt, which -acme=letsencrypt stands for.
-const letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
-
 // URLCommand returns the command "operator url".
 func URLCommand() *cli.Command {
 	f := cli.NewFlags()
-	var domain, acme, email string
+	var domain, acme, email, ui string
 	var off bool
 	f.String(&domain, "domain", "", complete.PredictAnything,
 		"serve each app at APP.`DOMAIN`, which needs the DNS records that \"waypoint operator url check\" lists; "+
@@ -27,6 +24,7 @@ func URLCommand() *cli.Command {
 	var public publicFlags
 	public.define(f)
 	f.Bool(&off, "off", "give no app a URL")
+	f.String(&ui, "ui", "", complete.PredictSet("on", "off"), "`state` of the web UI at waypoint.DOMAIN: on, as at first, or off")
 	f.String(&acme, "acme", "", complete.PredictSet("letsencrypt", "off"),
 		"order certificates for HTTPS from this ACME `server`: letsencrypt, to whose terms of service you agree, "+
 			"the URL of another one's directory, or off")
@@ -54,7 +52,11 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 			if off && domain != "" {
 				return cli.Usagef("-off and -domain exclude each other")
 			}
-			change := &hostnamepb.Settings{}
+			uiOff, err := parseUIOff(ui)
+			if err != nil {
+				return err
+			}
+			change := &hostnamepb.Settings{UiOff: uiOff}
 			if off || domain != "" {
 				change.Off = &off
 			}
@@ -88,13 +90,24 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 	}
 }
 
+// parseUIOff returns the setting for a value of -ui, or nil for an empty value.
+func parseUIOff(value string) (*bool, error) {
+	switch value {
+	case "":
+		return nil, nil
+	case "on", "off":
+		return new(value == "off"), nil
+	}
+	return nil, cli.Usagef("-ui=%s: use on or off", value)
+}
+
 // ACMEDirectory returns the setting for a value of -acme. It returns nil, which changes nothing, for an empty value.
 func ACMEDirectory(value string) *string {
 	switch value {
 	case "":
 		return nil
 	case "letsencrypt":
-		return new(letsEncrypt)
+		return new(hostnamepb.LetsEncrypt)
 	case "off":
 		return new("")
 	}
@@ -108,6 +121,9 @@ func describeURLSettings(settings *hostnamepb.Settings) string {
 	text := fmt.Sprintf("Apps are served at APP.%s.", settings.GetDomain()) + describePublic(settings)
 	if directory := settings.GetAcmeDirectory(); directory != "" {
 		text += "\nCertificates are ordered from " + directory + describeBinding(settings) + "."
+	}
+	if settings.GetUiOff() {
+		text += "\nThe web UI is not served in that domain."
 	}
 	return text
 }

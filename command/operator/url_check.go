@@ -8,12 +8,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/miekg/dns"
 	"github.com/posener/complete"
 
 	"waypoint/agent/edge/zone/check"
-	"waypoint/api/clusterpb"
-	"waypoint/api/hostnamepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -44,7 +41,7 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 				return err
 			}
 			err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				return PrepareChecker(ctx, cc, &checker)
+				return checker.Load(ctx, cc)
 			})
 			if err != nil {
 				return asUnclear(err)
@@ -82,37 +79,11 @@ func Resolvers(given string) (addrs []string, err error) {
 	if given != "" {
 		return nil, cli.Usagef("-resolver=%s: give an IP address, such as 192.0.2.53", given)
 	}
-	system, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	if err != nil || len(system.Servers) == 0 {
+	addrs = check.SystemResolvers()
+	if len(addrs) == 0 {
 		return nil, cli.Usagef("/etc/resolv.conf names no DNS resolver: give one with -resolver")
 	}
-	for _, server := range system.Servers {
-		addrs = append(addrs, net.JoinHostPort(server, system.Port))
-	}
 	return addrs, nil
-}
-
-// PrepareChecker gives the checker the cluster's URL settings, hostnames and nodes.
-func PrepareChecker(ctx context.Context, cc cli.Conn, checker *check.Checker) error {
-	api := hostnamepb.NewHostnameServiceClient(cc)
-	settings, err := api.GetSettings(ctx, &hostnamepb.GetSettingsRequest{})
-	if err != nil {
-		return fmt.Errorf("get the settings of URLs: %w", err)
-	}
-	hostnames, err := api.ListHostnames(ctx, &hostnamepb.ListHostnamesRequest{})
-	if err != nil {
-		return fmt.Errorf("list hostnames: %w", err)
-	}
-	members, err := clusterpb.NewClusterClient(cc).Members(ctx, &clusterpb.MembersRequest{})
-	if err != nil {
-		return fmt.Errorf("list members: %w", err)
-	}
-	checker.Settings = settings.GetSettings()
-	checker.Hostnames = hostnames.GetHostnames()
-	for _, m := range members.GetMembers() {
-		checker.Nodes = append(checker.Nodes, m.GetNode())
-	}
-	return nil
 }
 
 // showURLReport prints the result, then a table each for records, ports and hosts.

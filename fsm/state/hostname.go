@@ -76,6 +76,14 @@ func (tx *Tx) URLSettings() *hostnamepb.Settings {
 	return set
 }
 
+// UIHost is like hostnamepb.Settings.UIHost, but returns "" until all servers can serve the web UI there.
+func (tx *Tx) UIHost() string {
+	if tx.Meta().NodeVersion < 7 {
+		return ""
+	}
+	return tx.URLSettings().UIHost()
+}
+
 // FreeLabel returns an unused label for a port of an app in a workspace, or "" if the port has a label already.
 // Port 0 is the main port.
 func (tx *Tx) FreeLabel(ref *apppb.Ref, port uint32) string {

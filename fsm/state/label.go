@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"waypoint/api/apppb"
+	"waypoint/api/hostnamepb"
 )
 
 // A label is one part of a host name and has at most 63 characters (RFC 1035). The label of
@@ -49,7 +50,7 @@ func disposableLabels(ref *apppb.Ref) []string {
 	return list
 }
 
-func reservedLabels() []string { return []string{"www", "api", "waypoint"} }
+func reservedLabels() []string { return []string{"www", "api", hostnamepb.UILabel} }
 
 // labelOf returns a label for a name. The ends of long names are replaced by a hash.
 func labelOf(name string) string {

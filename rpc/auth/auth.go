@@ -17,6 +17,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/access"
 	"waypoint/internal/token"
 	"waypoint/rpc/call"
@@ -31,6 +32,8 @@ const (
 // Config holds the dependencies of the service.
 type Config struct {
 	State *call.State
+	// URLs returns the fields of authpb.WhoAmIResponse with these names. It may be nil.
+	URLs func(*state.Tx) (uiURL, webURL string)
 }
 
 // Service answers for package waypoint.auth.
@@ -55,6 +58,9 @@ func (s *Service) CreateToken(
 	}
 	if len(row.GetWorkspaces()) > 0 && !s.cfg.State.ReadLocal(ctx).CanLimitWorkspaces() {
 		return nil, access.WorkspacesUnsupported()
+	}
+	if row.GetLink() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 7 {
+		return nil, errs.New(errs.Unimplemented, "a link that logs in needs release 0.5 on all servers: log in with a token")
 	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
 	if err != nil {
@@ -127,6 +133,7 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 		Projects:    projects,
 		Workspaces:  slices.Compact(slices.Sorted(slices.Values(req.GetWorkspaces()))),
 		Session:     req.GetSession(),
+		Link:        req.GetSession() && req.GetLink(),
 	}, nil
 }
 
@@ -253,6 +260,9 @@ func (s *Service) WhoAmI(ctx context.Context, _ *authpb.WhoAmIRequest) (*authpb.
 		answer.DestroyedProjects = access.DestroyedProjectsOf(own)
 		answer.Workspaces = own.GetWorkspaces()
 		answer.CanLimitWorkspaces = tx.CanLimitWorkspaces()
+	}
+	if s.cfg.URLs != nil {
+		answer.UiUrl, answer.WebUrl = s.cfg.URLs(tx)
 	}
 	if info.Caller == policypb.Caller_CALLER_RUNNER {
 		answer.Kind = "runner"

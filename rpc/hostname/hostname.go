@@ -263,6 +263,9 @@ func (s *Service) SetSettings(
 		}
 		settings.Domain = &name
 	}
+	if settings != nil && settings.UiOff != nil && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 7 {
+		return nil, errs.New(errs.Unimplemented, `-ui needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+	}
 	if err := s.checkPublic(ctx, settings); err != nil {
 		return nil, err
 	}

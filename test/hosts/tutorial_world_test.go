@@ -35,9 +35,12 @@ type world struct {
 	provider *exec.Cmd // the name server of that zone
 }
 
-func startWorld(t *testing.T) *world {
-	w := &world{Lab: Start(t, Empty)}
-	w.store = s3.Serve(t, w.Listen())
+func startWorld(t *testing.T) *world { return worldAround(Start(t, Empty)) }
+
+// worldAround starts a world for the machines that a lab has.
+func worldAround(l *Lab) *world {
+	w := &world{Lab: l}
+	w.store = s3.Serve(l.t, w.Listen())
 	w.startDNSProvider()
 	w.startACME()
 	return w

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -20,7 +21,8 @@ import (
 // site is the cluster of this run, which has two versions of the app hello/web and a runner.
 var site struct {
 	*harness.Cluster
-	chromium context.Context // of chromedp
+	chromium    context.Context // of chromedp
+	hasWildcard atomic.Bool     // DNS has the record for firstDomain
 }
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }

@@ -50,6 +50,11 @@ func resolve(nodes int) error {
 				answer.Answer = append(answer.Answer, &dns.A{Hdr: header, A: net.ParseIP(string(hostOf(i)))})
 			}
 		}
+		if q := question.Question[0]; dns.IsSubDomain(firstDomain+".", q.Name) && q.Qtype == dns.TypeA && site.hasWildcard.Load() {
+			header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 60}
+			answer.Answer = append(answer.Answer, &dns.A{Hdr: header, A: net.ParseIP(firstAddr)})
+		}
+		answer.RecursionAvailable = true
 		_ = w.WriteMsg(answer) // whoever asked has gone
 	})}
 	go func() { _ = server.ActivateAndServe() }()

@@ -72,7 +72,7 @@ func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duratio
 		return !bytes.Equal(info.chain, tx.Certificate(name).GetChain())
 	})
 	wait = maxRetry
-	if !allChallenges(tx) {
+	if !allChallenges(tx) || tx.UIHost() != tx.URLSettings().UIHost() {
 		wait = time.Minute // The version of the node protocol cannot be watched, so it is polled.
 	}
 	for _, name := range wanted(tx) {
@@ -105,6 +105,9 @@ func wanted(tx *state.Tx) (names []string) {
 		if host := tx.HostOf(h); host != "" {
 			names = append(names, host)
 		}
+	}
+	if host := tx.UIHost(); host != "" {
+		names = append(names, host)
 	}
 	return names
 }

@@ -36,6 +36,7 @@ type dialogField struct {
 	Name, Label, Hint, Value string
 	Options                  []dialogOption
 	Checkbox                 bool
+	Secret, Multiline        bool
 }
 
 type dialogOption struct{ Value, Text string }

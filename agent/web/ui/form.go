@@ -3,6 +3,7 @@ package ui
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -37,6 +38,9 @@ func forms() []form {
 		dialogForm("/data/{project}/volume/{name}/move", moveVolumeDialog),
 		dialogForm("/machines/{name}/drain", drainDialog),
 		dialogForm("/machines/{name}/reboot", rebootDialog),
+		dialogForm("/start/domain", domainDialog),
+		dialogForm("/start/https", httpsDialog),
+		dialogForm("/start/bucket", bucketDialog),
 		{"/access/new", "newtoken", loadNewToken, submitNewToken},
 		{"/cluster/notifications/new", "newtarget", loadNewTarget, submitNewTarget},
 		{"/new", "source", loadSource, submitSource},
@@ -107,4 +111,12 @@ func postedForm(v *view) (url.Values, error) {
 		}
 	}
 	return v.PostForm, nil
+}
+
+// entered returns the text of a field if the form was sent, and otherwise its first value. A link cannot fill it in.
+func entered(v *view, name, first string) string {
+	if v.Method != http.MethodPost {
+		return first
+	}
+	return strings.TrimSpace(v.PostFormValue(name))
 }

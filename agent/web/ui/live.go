@@ -92,14 +92,18 @@ func stayOpen(_ *Server, v *view, conn *socket, _ page) error {
 
 // sameOrigin reports whether the page that opens a WebSocket has the UI's own origin. Browsers also send the
 // cookie with WebSockets that the pages of other origins open.
-func sameOrigin(r *http.Request) bool {
+func (s *Server) sameOrigin(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	return err == nil && origin.Host != "" && origin.Host == r.Host
+	if err != nil || origin.Host == "" || origin.Host != r.Host {
+		return false
+	}
+	// On the default ports only the scheme tells the UI from a page without TLS, which anybody on the way can forge.
+	return origin.Scheme == "https" || origin.Port() != "" || s.cfg.Local != nil
 }
 
 // keepOpen serves the WebSocket of a page until the browser leaves it.
 func (s *Server) keepOpen(w http.ResponseWriter, r *http.Request, p page) {
-	if !sameOrigin(r) {
+	if !s.sameOrigin(r) {
 		s.fail(w, r, nil, errs.New(errs.PermissionDenied, "another site has opened this connection"))
 		return
 	}

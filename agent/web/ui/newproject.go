@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	_ "embed"
 	"net/url"
 	"regexp"
 	"slices"
@@ -16,6 +17,9 @@ import (
 
 // newProjectName matches the names that both the cluster and Docker Compose accept.
 var newProjectName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,63}$`)
+
+//go:embed wordpress.yaml
+var wordPressTemplate string
 
 // sourcePage is the page that creates a project, or changes what an existing one is deployed from.
 type sourcePage struct {
@@ -52,6 +56,9 @@ func loadSource(v *view) (any, error) {
 		page.Files = pastedFilesOf(answer.GetFiles().GetTexts())
 	case page.Project.GetSource() == nil && v.URL.Query().Get("from") == "paste":
 		page.Files = pastedFilesOf(nil)
+	case page.Project == nil && v.URL.Query().Get("from") == "wordpress":
+		page.Name = "blog"
+		page.Files = pastedFilesOf(map[string]string{composeFile: wordPressTemplate})
 	default:
 		page.Repository = repositoryFieldsOf(page.Project.GetSource())
 	}

@@ -22,6 +22,7 @@ type overview struct {
 	Headline  state
 	Check     state // whether any one machine can go off; empty if the servers cannot say
 	Attention *attention
+	Guide     []guideStep // only for the admins of a new cluster
 	Running   []*jobpb.Job
 	Machines  []machineCard
 	Projects  []*projectCard
@@ -45,7 +46,11 @@ func loadOverview(v *view) (any, error) {
 	if err := readTogether(v, f.readStatus, f.readProjects, f.readData, f.readJobs, f.readTraffic); err != nil {
 		return nil, err
 	}
-	return newOverview(f, v.Stale()), nil
+	page := newOverview(f, v.Stale())
+	if v.Admin() && isBeginning(f.projects, v.now) {
+		page.Guide, _ = loadGuide(v, f) // The page can do without its guide. The page /start shows the error.
+	}
+	return page, nil
 }
 
 func newOverview(f *overviewFacts, isStale bool) *overview {

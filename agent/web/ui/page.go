@@ -37,6 +37,8 @@ type page struct {
 func pages() []page {
 	return []page{
 		{path: "/{$}", template: "overview", load: loadOverview, every: gossipEvery},
+		{path: "/start", template: "start", load: loadStart, every: gossipEvery},
+		{path: "/start/recovery", template: "recovery", load: loadRecovery, stream: stayOpen},
 		{path: "/p/{project}", template: "project", load: loadProject},
 		{path: "/p/{project}/{app}", template: "app", load: loadAppOverview},
 		{path: "/p/{project}/{app}/{version}", template: "deployment", load: loadDeployment},
@@ -94,6 +96,7 @@ type view struct {
 	ctx  context.Context // the context for the page's calls, with the user's token
 	conn *calls
 	now  time.Time
+	dns  *domainCheck
 
 	User  *authpb.WhoAmIResponse
 	Local bool   // the UI is that of "waypoint ui", which has no logout
@@ -152,6 +155,7 @@ func (s *Server) view(r *http.Request) (*view, error) {
 		ctx:     client.WithToken(s.callContext(r), text),
 		conn:    &calls{ClientConnInterface: s.cfg.Conn},
 		now:     s.cfg.Now(),
+		dns:     &domainCheck{resolvers: s.cfg.Resolvers},
 		Local:   s.cfg.Local != nil,
 	}
 	var err error

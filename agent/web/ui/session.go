@@ -22,6 +22,9 @@ import (
 // lifetime is how long a login is valid.
 const sessionLifetime = 12 * time.Hour
 
+// maxLoginForm is the size in bytes of the only form that anybody may send.
+const maxLoginForm = 64 << 10
+
 // sessions knows the users of requests.
 type sessions interface {
 	register(s *Server)
@@ -99,10 +102,15 @@ func (l logins) render(w http.ResponseWriter, r *http.Request, page loginPage) {
 }
 
 func (l logins) show(w http.ResponseWriter, r *http.Request) {
+	if text := r.URL.Query().Get("link"); text != "" {
+		l.showLink(w, r, text)
+		return
+	}
 	l.render(w, r, loginPage{Next: localPath(r.URL.Query().Get("next"))})
 }
 
 func (l logins) submit(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxLoginForm)
 	l.begin(w, r, loginPage{Next: localPath(r.PostFormValue("next"))}, strings.TrimSpace(r.PostFormValue("token")))
 }
 

@@ -55,7 +55,7 @@ func newPageTemplates() (pageTemplates, error) {
 	for _, file := range found {
 		all[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValues(func() (*template.Template, error) {
 			page := template.New("").Funcs(functions(assets))
-			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/steps.html", file)
+			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/steps.html", "templates/guide.html", file)
 		})
 	}
 	return all, nil

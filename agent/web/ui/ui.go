@@ -25,9 +25,11 @@ type Config struct {
 	Local *Local
 	// Key makes the node believe the browser's address that the UI adds to its calls. If it is empty, the calls
 	// count as coming from this machine.
-	Key    string
-	Now    func() time.Time
-	Logger hclog.Logger
+	Key string
+	// Resolvers has IP:port of the resolvers that check the cluster's domain. The default is those of the system.
+	Resolvers []string
+	Now       func() time.Time
+	Logger    hclog.Logger
 }
 
 // Server answers the requests of browsers.
@@ -65,6 +67,8 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.routes.HandleFunc("GET /visit", s.download(s.visit))
 	s.routes.HandleFunc("GET /backups", s.download(lookUpBackups))
+	s.routes.HandleFunc("POST /start/move", s.download(s.move))
+	s.routes.HandleFunc("POST /start/recovery", s.download(downloadRecovery))
 	for _, f := range forms() {
 		s.routes.HandleFunc("GET "+f.path, s.serve(f.page()))
 		s.routes.HandleFunc("POST "+f.path, s.handleForm(f))
@@ -101,15 +105,29 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Content-Security-Policy", policy)
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin")
+	// Apps are on the same site as the UI. These headers keep them from its windows, its answers and its process.
+	header.Set("Cross-Origin-Opener-Policy", "same-origin")
+	header.Set("Cross-Origin-Resource-Policy", "same-origin")
+	header.Set("Origin-Agent-Cluster", "?1")
 	header.Set("Cache-Control", "no-store")
 	// No connection is reused, because a browser would keep using one for minutes after its node has fallen silent.
 	header.Set("Connection", "close")
-	if err := new(http.CrossOriginProtection).Check(r); err != nil {
+	if err := new(http.CrossOriginProtection).Check(r); err != nil || isEmbedded(r) {
 		s.fail(w, r, nil, errs.New(errs.PermissionDenied,
 			"another site has sent this request: open the page here and try again"))
 		return
 	}
-	s.routes.ServeHTTP(w, r)
+	http.MaxBytesHandler(s.routes, maxBody).ServeHTTP(w, r)
+}
+
+// maxBody is the size in bytes of the largest form. Without it, package net/http would write any upload to the disk.
+const maxBody = 10 << 20
+
+// isEmbedded reports whether a page of another origin has made a request other than by leading the user here. Browsers
+// add the UI's cookie if that page is an app in the cluster's domain.
+func isEmbedded(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	return (site == "same-site" || site == "cross-site") && r.Header.Get("Sec-Fetch-Dest") != "document"
 }
 
 // status is the HTTP status for an error.

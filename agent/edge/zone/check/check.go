@@ -1,7 +1,7 @@
 // Package check looks at a cluster as visitors do: it asks DNS for the records that the cluster needs,
 // and connects to its servers and to the hosts of its apps.
 //
-// It must not know the API's client, nor how its report is printed.
+// It must not know how the cluster is reached, nor how its report is printed.
 package check
 
 import (
@@ -33,7 +33,9 @@ type Checker struct {
 	Nodes     []*clusterpb.Node
 	Hostnames []*hostnamepb.Hostname // with their URLs
 
-	Resolvers []string // IP:port of recursive resolvers; the first resolver that answers counts
+	OnlyRecords bool     // Run tries neither ports nor hosts
+	Label       string   // the name below the domain with which the wildcard record is tried; default: "waypoint"
+	Resolvers   []string // IP:port of recursive resolvers; the first resolver that answers counts
 	// Dial connects to an IP address and port, with "tcp" or "udp".
 	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	Roots *x509.CertPool // the default is the system's root certificates
@@ -106,8 +108,10 @@ func (c Checker) Run(ctx context.Context) *Report {
 			r.Records = c.wildcard(ctx)
 		}
 	})
-	parts.Go(func() { r.Ports = c.ports(ctx) })
-	parts.Go(func() { r.Hosts = c.hosts(ctx) })
+	if !c.OnlyRecords {
+		parts.Go(func() { r.Ports = c.ports(ctx) })
+		parts.Go(func() { r.Hosts = c.hosts(ctx) })
+	}
 	parts.Wait()
 	count := func(s State) {
 		if s != OK {

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 
 	"waypoint/agent/edge/zone"
 	"waypoint/api/clusterpb"
+	"waypoint/api/hostnamepb"
 )
 
 // delegation compares the records of the parent zone with the records that the cluster needs. It asks the
@@ -130,7 +132,7 @@ func (c Checker) wildcard(ctx context.Context) []Record {
 		wanted = zone.PublicAddrs(slices.DeleteFunc(c.urlNodes(), func(n *clusterpb.Node) bool { return !zone.Listed(n) })...)
 	}
 	// No app has the label "waypoint", so only the wildcard can answer.
-	found, err := c.resolve(ctx, "waypoint."+c.Settings.GetDomain())
+	found, err := c.resolve(ctx, cmp.Or(c.Label, hostnamepb.UILabel)+"."+c.Settings.GetDomain())
 	records := compare(name, wanted, found.addrs)
 	anyServer := slices.ContainsFunc(found.addrs, func(addr netip.Addr) bool { return slices.Contains(wanted, addr) })
 	mayBeLoadBalancer := len(found.addrs) > 0 && len(wanted) > 0 && !anyServer

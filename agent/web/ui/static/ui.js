@@ -114,7 +114,7 @@ if (!document.querySelector("[data-stream]")) {
 
 // The buttons of a submitted form are disabled, so that a second click does not submit the form twice.
 document.addEventListener("submit", (event) => {
-	if (event.defaultPrevented) return;
+	if (event.defaultPrevented || "download" in event.target.dataset) return;
 	if (event.target.dataset.confirm && !confirm(event.target.dataset.confirm)) return event.preventDefault();
 	setTimeout(() => event.target.querySelectorAll("button").forEach((button) => { button.disabled = true; }));
 });
