@@ -143,6 +143,11 @@ test-operator: prepare-hosts ## as root, for 30 minutes: random commands and fau
 test-kernel: testall ## as root: test stores and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
 	@exec bin/tools/testall -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"
 
+.PHONY: test-arm64
+test-arm64: setup-arm64 ## build the programs for arm64, and run a server, a login and the entrypoint under QEMU
+	GOOS=linux GOARCH=arm64 scripts/build bin/linux-arm64
+	test/install/arm64 bin/linux-arm64
+
 .PHONY: test-compose
 test-compose: prepare-compose ## as root: run the same files with Docker Compose and with Waypoint, and compare (RUN=Ports: only some)
 	$(go_test) -count=1 -v -parallel=4 -tags=compose -run="$${RUN:-}" ./test/compose
@@ -203,7 +208,7 @@ build: ## build bin/waypoint and, on Linux, bin/waypoint-entrypoint and bin/wayp
 	scripts/build bin
 
 .PHONY: release
-release: ## write archives, Debian packages and checksums to dist/ (PLATFORMS=linux/amd64: only some)
+release: ## write archives, Debian packages, install.sh and checksums to dist/ (RELEASE_URL=where they will be; PLATFORMS=linux/amd64: only some)
 	scripts/release
 
 # BIN is a directory with programs that are built already. So is bin for sudo, whose PATH often has no go.

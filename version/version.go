@@ -6,11 +6,12 @@ package version
 
 import "waypoint/api/versionpb"
 
-// Release and Commit are set by the linker (see GNUmakefile) and never change
+// These variables are set by the linker (see GNUmakefile) and never change
 // afterwards. The defaults mark a build of unreleased code.
 var (
 	Release = "0.5.0-dev" // semantic version
 	Commit  = "unknown"   // short git hash, with "-dirty" if the tree was changed
+	URL     = ""          // of the folder with the files of this release, if it is published
 )
 
 // Build describes this build.

@@ -19,6 +19,8 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(&binDir, m.Run)) }
 
 func TestMakeInstall(t *testing.T) { onMachine(t, "make.sh", binDir) }
 
+func TestInstallScript(t *testing.T) { onMachine(t, "download.sh") }
+
 // onMachine runs a script of testdata on a throwaway copy of this machine. Its processes end with it.
 func onMachine(t *testing.T, script string, args ...string) {
 	t.Helper()
