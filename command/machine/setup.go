@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/machine/admin/programs"
 	"waypoint/machine/admin/setup"
+	"waypoint/version"
 )
 
 // maxDestinations is how many machines a cluster may have.
@@ -27,7 +29,7 @@ func fromFlag(f *cli.Flags) *fromOptions {
 	o := &fromOptions{}
 	f.List(&o.paths, "from", complete.PredictFiles("*"),
 		"`path` of the archive, Debian package or directory with the programs; may be repeated; "+
-			"default: the directory of this program")
+			"default: the directory of this program, or else a download of its release")
 	return o
 }
 
@@ -36,7 +38,14 @@ func (o *fromOptions) open(env *cli.Env) (*programs.Source, error) {
 	for _, path := range o.paths {
 		paths = append(paths, env.Path(path))
 	}
-	return programs.Open(paths...)
+	source, err := programs.Open(paths...)
+	url := cmp.Or(env.Getenv("WAYPOINT_RELEASE_URL"), version.URL)
+	if err != nil || len(paths) > 0 || url == "" {
+		return source, err
+	}
+	announce := func(file string) { fmt.Fprintln(env.Stderr, "downloading", output.Escape(file)) }
+	source.Fallback = &programs.Release{Name: version.Release, URL: url, Progress: announce}
+	return source, nil
 }
 
 // newProgress returns a function that prints each step to standard error.

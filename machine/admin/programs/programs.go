@@ -1,5 +1,5 @@
 // Package programs finds Waypoint's programs for a machine's CPU: in a directory, a release archive or a Debian
-// package.
+// package, which it may download.
 //
 // It must not know how they reach a machine.
 package programs
@@ -7,6 +7,7 @@ package programs
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"debug/elf"
 	"errors"
@@ -52,6 +53,9 @@ type Set struct {
 
 // Source has the places in which programs are looked for. Its methods may be called concurrently.
 type Source struct {
+	// Fallback is downloaded if the places lack the programs. It may be nil, and must be set before the first call.
+	Fallback *Release
+
 	paths []string
 
 	mu   sync.Mutex
@@ -84,9 +88,28 @@ func Open(paths ...string) (*Source, error) {
 
 // For returns the programs for Linux on an architecture, such as "amd64". If there is both a package and something
 // else, preferPackage decides.
-func (s *Source) For(arch string, preferPackage bool) (*Set, error) {
+func (s *Source) For(ctx context.Context, arch string, preferPackage bool) (*Set, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	set, err := s.find(arch, preferPackage)
+	if err == nil || s.Fallback == nil {
+		return set, err
+	}
+	file := s.Fallback.fileFor(arch, preferPackage)
+	at := place{s.Fallback.URL + "/" + file, arch}
+	if s.sets[at] != nil {
+		return s.sets[at], nil
+	}
+	s.sets[at], err = s.Fallback.download(ctx, file, arch)
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "download %s from %s: %w; try again, or name the programs with -from",
+			file, s.Fallback.URL, err)
+	}
+	return s.sets[at], nil
+}
+
+// find is For without a download.
+func (s *Source) find(arch string, preferPackage bool) (*Set, error) {
 	packages, others, err := s.candidates(arch)
 	if err != nil {
 		return nil, err

@@ -78,7 +78,7 @@ func TestProgramsAreFoundForTheCPU(t *testing.T) {
 			}
 			source, err := Open(filepath.Join(dir, c.path))
 			must.NoError(t, err)
-			set, err := source.For(c.arch, c.preferPackage)
+			set, err := source.For(t.Context(), c.arch, c.preferPackage)
 			if err != nil {
 				if !strings.Contains(err.Error(), c.want) {
 					t.Errorf("got %v, want %s", err, c.want)

@@ -37,7 +37,7 @@ type staged struct {
 
 // Stage copies the programs for the machine's CPU to a temporary directory, and checks that they run there.
 func (h *Host) Stage(ctx context.Context, source *programs.Source) (*versionpb.Build, error) {
-	set, err := source.For(h.System.Arch, h.System.Packaged)
+	set, err := source.For(ctx, h.System.Arch, h.System.Packaged)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,106 @@
+package programs
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+)
+
+const (
+	sumsFile        = "SHA256SUMS"
+	downloadTimeout = 20 * time.Minute
+	maxRedirects    = 10
+)
+
+// Release is a release whose files can be downloaded.
+type Release struct {
+	Name     string            // such as "0.5.0"
+	URL      string            // of the folder with the files of "make release"
+	Progress func(file string) // It is called before the download of programs.
+}
+
+// fileFor returns the name of the file that has the programs for an architecture.
+func (r *Release) fileFor(arch string, asPackage bool) string {
+	if asPackage {
+		return fmt.Sprintf("waypoint_%s_%s.deb", r.Name, arch)
+	}
+	return fmt.Sprintf("waypoint_%s_linux_%s.tar.gz", r.Name, arch)
+}
+
+// download returns the programs in a file of the release, if the file has the right checksum.
+func (r *Release) download(ctx context.Context, file, arch string) (*Set, error) {
+	r.Progress(file)
+	sums, err := r.get(ctx, sumsFile)
+	if err != nil {
+		return nil, fmt.Errorf("get %s: %w", sumsFile, err)
+	}
+	wanted := sumOf(string(sums), file)
+	if wanted == "" {
+		return nil, fmt.Errorf("%s does not list it", sumsFile)
+	}
+	data, err := r.get(ctx, file)
+	if err != nil {
+		return nil, err
+	}
+	if fmt.Sprintf("%x", sha256.Sum256(data)) != wanted {
+		return nil, fmt.Errorf("its checksum is not the one in %s, so it is damaged or was changed", sumsFile)
+	}
+	if strings.HasSuffix(file, ".deb") {
+		return &Set{Package: newFile("waypoint.deb", data)}, nil
+	}
+	found, err := readArchive(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	set, err := choose(found, arch)
+	if set == nil && err == nil {
+		return nil, fmt.Errorf("it has no programs for linux/%s", arch)
+	}
+	return set, err
+}
+
+// sumOf returns a file's hash in the output of sha256sum, or "".
+func sumOf(sums, file string) string {
+	for line := range strings.Lines(sums) {
+		fields := strings.Fields(line)
+		if len(fields) == 2 && fields[1] == file {
+			return fields[0]
+		}
+	}
+	return ""
+}
+
+func (r *Release) get(ctx context.Context, file string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(r.URL, "/")+"/"+file, nil)
+	if err != nil {
+		return nil, err
+	}
+	// Some servers call an archive's compression its encoding, which the client would then undo.
+	request.Header.Set("Accept-Encoding", "identity")
+	client := &http.Client{Timeout: downloadTimeout, CheckRedirect: checkRedirect}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the server answers with status %d", response.StatusCode)
+	}
+	return readAll(response.Body)
+}
+
+// checkRedirect keeps a download on HTTPS, because nothing else protects the checksums.
+func checkRedirect(next *http.Request, earlier []*http.Request) error {
+	switch {
+	case earlier[0].URL.Scheme == "https" && next.URL.Scheme != "https":
+		return errors.New("the server redirects to an address without HTTPS")
+	case len(earlier) >= maxRedirects:
+		return errors.New("the server redirects too often")
+	}
+	return nil
+}
