@@ -52,6 +52,7 @@ func startCommands() cli.Table {
 		{Name: "machine add", New: machine.AddCommand},
 		{Name: "machine list", New: machine.ListCommand, Aliases: []string{"status"}},
 		{Name: "machine check", New: machine.CheckCommand},
+		{Name: "machine ssh", New: machine.SSHCommand},
 		{Name: "machine label", New: machine.LabelCommand},
 		{Name: "machine drain", New: machine.DrainCommand},
 		{Name: "machine resume", New: machine.ResumeCommand},

@@ -44,7 +44,7 @@ After an interrupt or a failure, the same command goes on.`,
 				if err := tryAfterSetup(ctx, env, cc, s.Plan); err != nil {
 					return err
 				}
-				return reportSetup(env, result, "", conn.JSON)
+				return reportSetup(env, result, "", "", conn.JSON)
 			})
 		},
 	}

@@ -22,6 +22,8 @@ const initHelp = `It reaches the machines with your ssh, as root or as a user wi
 its plan, and asks before it changes anything. It then installs Docker and Waypoint, creates the cluster with a private
 network for its containers, and logs you in. It ends with the trial of "waypoint machine check -trial".
 
+With -here, it sets up the machine that it runs on, without ssh, and ends with a link that logs your browser in.
+
 After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
 data and settings: name all of them.
 
@@ -37,12 +39,8 @@ type initFlags struct {
 	servers                          uint
 }
 
-// InitCommand returns the command "machine init".
-func InitCommand() *cli.Command {
-	f := cli.NewFlags()
-	var given initFlags
-	var contextName string
-	var asJSON bool
+func newInitFlags(f *cli.Flags) *initFlags {
+	given := &initFlags{}
 	f.String(&given.domain, "domain", "", complete.PredictAnything, "serve each app at APP.`DOMAIN`")
 	f.String(&given.acmeEmail, "acme-email", "", complete.PredictAnything,
 		"order certificates for HTTPS, with this `address` for messages of the ACME server")
@@ -52,6 +50,16 @@ func InitCommand() *cli.Command {
 	f.String(&given.network, "network", "", complete.PredictSet("mesh", "none"),
 		"`kind` of network for containers: mesh, or none if the machines have a private network; default: mesh")
 	f.Uint(&given.servers, "servers", 0, "`number` of servers: 1, 3 or 5; default: 3, or 5 with five machines or more")
+	return given
+}
+
+// InitCommand returns the command "machine init".
+func InitCommand() *cli.Command {
+	f := cli.NewFlags()
+	given := newInitFlags(f)
+	var contextName string
+	var asJSON, here bool
+	f.Bool(&here, "here", "set up this machine, without ssh")
 	f.String(&contextName, "context", "", cli.PredictContexts(),
 		"`name` of the context to save; default: the one of this cluster, or else a free name")
 	machines, apply := addFlags(f), newApplyFlags(f)
@@ -60,9 +68,10 @@ func InitCommand() *cli.Command {
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
 		Synopsis: "Turn machines into a cluster",
-		Args:     "[USER@]HOST...",
+		Args:     "[USER@]HOST...|-here",
 		Help:     initHelp,
 		Examples: `waypoint machine init root@a root@b ubuntu@c -domain=apps.example.com -acme-email=ops@example.com
+			waypoint machine init -here -domain=apps.example.com
 			waypoint machine init root@10.0.0.1 root@10.0.0.2 root@10.0.0.3 -network=none -plan
 			waypoint machine init root@d root@e root@f -restore=waypoint.recovery
 			waypoint machine init a b c -from=bin/linux-arm64 -auto-approve`,
@@ -71,7 +80,11 @@ func InitCommand() *cli.Command {
 			if err := cmp.Or(lost.check(), backups.parse(env, lost.file != "")); err != nil {
 				return err
 			}
-			options, err := machines.options(env, args)
+			optionsFor := machines.options
+			if here {
+				optionsFor = machines.optionsHere
+			}
+			options, err := optionsFor(env, args)
 			if err != nil {
 				return err
 			}
@@ -101,8 +114,13 @@ func InitCommand() *cli.Command {
 			if err := tryAfterSetup(ctx, env, s.Conn(), s.Plan); err != nil {
 				return err
 			}
-			reportErr := reportSetup(env, result, logins.name, asJSON)
-			return cmp.Or(backups.apply(ctx, env, s, asJSON), reportErr)
+			entrance := newEntrance(ctx, env, s, result)
+			reportErr := reportSetup(env, result, logins.name, entrance.link, asJSON)
+			backupErr := backups.apply(ctx, env, s, asJSON)
+			if !asJSON {
+				entrance.show(env.Stdout)
+			}
+			return cmp.Or(backupErr, reportErr)
 		},
 	}
 }

@@ -96,7 +96,13 @@ func (r *restoreFlags) run(
 	if err != nil {
 		return fmt.Errorf("%w\nRun the same command again to go on from here", err)
 	}
-	return report.print(env, result, asJSON)
+	entrance := newEntrance(ctx, env, s, result)
+	report.Link = entrance.link
+	err = report.print(env, result, asJSON)
+	if !asJSON {
+		entrance.show(env.Stdout)
+	}
+	return err
 }
 
 // openBucket uses the key in the recovery file. That may have been revoked, so it also tries one in the environment.

@@ -171,7 +171,7 @@ func showResult(w io.Writer, result *setup.Result) {
 	} else if !result.URLs.GetOff() && !isKeptAtProvider(result) {
 		paragraph(`To give apps names that visitors find, run "waypoint operator url -domain=apps.example.com".`)
 	}
-	if url := uiURL(result); url != "" {
+	if url := uiURL(result); url != "" && !result.Here {
 		paragraph(`The web UI is at %s, and "waypoint ui" logs you in.`, url)
 	}
 }
@@ -185,6 +185,7 @@ type setupOutput struct {
 	Keyring    string      `json:"keyring,omitempty"`
 	DNSRecords []dnsRecord `json:"dnsRecords"`
 	URL        string      `json:"url,omitempty"`
+	Link       string      `json:"link,omitempty"`
 }
 
 func newSetupOutput(result *setup.Result, savedContext string) setupOutput {
@@ -199,10 +200,13 @@ func newSetupOutput(result *setup.Result, savedContext string) setupOutput {
 	}
 }
 
-// reportSetup prints a result. savedContext is "" unless the command has selected a context.
-func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON bool) (err error) {
+// reportSetup prints a result. savedContext is "" unless the command has selected a context. The link, which
+// logs a browser in, is only for JSON.
+func reportSetup(env *cli.Env, result *setup.Result, savedContext, link string, asJSON bool) (err error) {
 	if asJSON {
-		err = output.Value(env.Stdout, newSetupOutput(result, savedContext))
+		report := newSetupOutput(result, savedContext)
+		report.Link = link
+		err = output.Value(env.Stdout, report)
 	} else {
 		if savedContext != "" {
 			fmt.Fprintf(env.Stdout, "\nLogged in as an admin. Selected context %q.\n", savedContext)

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/machinepb"
+	"waypoint/machine/admin/ssh"
 )
 
 const (
@@ -27,6 +28,8 @@ type Result struct {
 	// Addrs are the addresses of the plan's servers for this computer. If Reachable is false, it reaches none of them.
 	Addrs     []string
 	Reachable bool
+	CA        string // the fingerprint of the certificate authority
+	Here      bool   // The machine was given as ssh.Here.
 	// Keyring is the file on this computer with the root keyring. It is "" if Apply has only added machines.
 	Keyring string
 	Nodes   []*clusterpb.Node
@@ -35,7 +38,7 @@ type Result struct {
 
 // Apply carries out the plan. After an error, a new Look and Apply go on where it has stopped.
 func (s *Setup) Apply(ctx context.Context) (*Result, error) {
-	result := &Result{Plan: s.Plan}
+	result := &Result{Plan: s.Plan, Here: slices.Contains(s.options.Destinations, ssh.Here)}
 	remember := func(ctx context.Context) error { return s.remember(ctx, result) }
 	move := swarmMove{s}
 	network := networkSteps{s}
@@ -223,6 +226,7 @@ func (s *Setup) conclude(ctx context.Context, result *Result) error {
 	if err != nil {
 		return fmt.Errorf("get the settings of URLs: %w", err)
 	}
+	result.CA = s.session.ca
 	result.Nodes, result.URLs = status.nodes(), urls.GetSettings()
 	return nil
 }

@@ -99,6 +99,7 @@ func (s *Setup) look(ctx context.Context) (problems Problems) {
 	problems = append(problems, s.probePorts(ctx)...)
 	s.Plan.chooseAddresses(s.survey)
 	s.Plan.chooseProfile(s.survey)
+	s.Plan.nameHere(s.survey)
 	problems = append(problems, checkPlan(s.survey, s.Plan)...)
 	problems = append(problems, checkNetwork(s.survey, s.Plan, false)...)
 	if s.Plan.MovesSwarm {

@@ -37,7 +37,8 @@ func (s *Setup) startServices(ctx context.Context) (err error) {
 		if environments[m] != "" || !m.facts.Service.Active {
 			s.options.Progress(m.Name, "starting the machine service")
 		}
-		return s.run(ctx, m.facts, "start the machine service", "start-service.sh", serviceEnv, environments[m])
+		return s.run(ctx, m.facts, "start the machine service", "start-service.sh",
+			serviceEnv, environments[m], destinationFile, m.Destination)
 	})
 	if err != nil {
 		return err

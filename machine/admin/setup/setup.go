@@ -28,7 +28,7 @@ type Progress func(machine, text string)
 
 // Options say which machines to set up, and how.
 type Options struct {
-	Destinations []string
+	Destinations []string // One of them may be ssh.Here.
 	SSH          ssh.Config
 	// Programs may be nil if all machines have a server or runner of this release.
 	Programs *programs.Source
@@ -60,6 +60,8 @@ type Wishes struct {
 	// VolumeDir is the directory on btrfs in which the machines keep volumes with copies. It needs no quotes in a unit's
 	// environment file.
 	VolumeDir string
+	// User is the one as whom other computers log in to the machine ssh.Here. The default is root.
+	User string
 }
 
 // Cluster is an admin's connection to a cluster.
@@ -123,7 +125,7 @@ type Setup struct {
 // nothing, except for a temporary copy of the programs and a token that lasts for minutes. The caller closes the setup.
 func Look(ctx context.Context, options Options) (*Setup, error) {
 	for i, destination := range options.Destinations {
-		if err := ssh.CheckDestination(destination); err != nil {
+		if err := ssh.CheckDestination(destination); err != nil && destination != ssh.Here {
 			return nil, err
 		}
 		if slices.Contains(options.Destinations[:i], destination) {

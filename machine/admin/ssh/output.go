@@ -23,7 +23,7 @@ func (c *Conn) Stream(ctx context.Context, stdin io.Reader, read func(io.Reader)
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var stderr bytes.Buffer
-	cmd := c.command(running, "--", c.destination, c.sudo+launcher)
+	cmd := c.launch(running)
 	cmd.Stdin = io.MultiReader(strings.NewReader(c.password+line), stdin)
 	cmd.Stderr = &limitedWriter{buffer: &stderr}
 	stdout, err := cmd.StdoutPipe()

@@ -1,5 +1,5 @@
 // Package ssh runs shell scripts as root on other machines, with the system's ssh. Keys, agents, jump hosts and known
-// hosts therefore work as the user has them.
+// hosts therefore work as the user has them. On the machine of this process, the same scripts run without ssh.
 //
 // The command line that reaches a machine is constant. A script and its arguments travel on standard input, so they
 // may be secret, and the user's login shell never interprets them.
@@ -31,6 +31,8 @@ type Config struct {
 	Program    string   // The default is "ssh" in PATH.
 	ConfigFile string   // If it is set, ssh reads this file instead of ~/.ssh/config.
 	Environ    []string // The default is the environment of this process.
+	// Own has the destinations that mean the machine of this process.
+	Own []string
 	// Interactive lets ssh ask on the terminal, for example about an unknown host key.
 	Interactive bool
 	// SudoPassword asks the user for the password that sudo wants. If it is nil, sudo must need no password.
@@ -78,6 +80,15 @@ func CheckDestination(destination string) error {
 // Dial connects to a machine, and finds out how to become root there. Its errors say what to do, but do not name the
 // machine. They are errs.Unavailable if the machine does not answer. The caller closes the connection.
 func Dial(ctx context.Context, cfg Config, destination string) (*Conn, error) {
+	if destination == Here {
+		return dialHere(ctx, cfg)
+	}
+	if slices.Contains(cfg.Own, destination) {
+		c, err := dialHere(ctx, cfg)
+		if !errs.Is(err, errs.PermissionDenied) { // A user without sudo may still have root's key.
+			return c, err
+		}
+	}
 	if err := CheckDestination(destination); err != nil {
 		return nil, err
 	}
@@ -102,7 +113,7 @@ func (c *Conn) becomeRoot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const remedy = `connect as root, or put "USER ALL=(ALL) NOPASSWD: ALL" into a file in /etc/sudoers.d`
+	const remedy = `log in as root, or put "USER ALL=(ALL) NOPASSWD: ALL" into a file in /etc/sudoers.d`
 	switch {
 	case answer == "root":
 		return nil
@@ -110,7 +121,7 @@ func (c *Conn) becomeRoot(ctx context.Context) error {
 		c.sudo = "sudo -n "
 		return nil
 	case answer == "missing":
-		return errs.New(errs.PermissionDenied, "the user is not root, and sudo is not installed: connect as root")
+		return errs.New(errs.PermissionDenied, "the user is not root, and sudo is not installed: log in as root")
 	case c.cfg.SudoPassword == nil || !wantsPassword(answer):
 		return errs.New(errs.PermissionDenied, "the user cannot use sudo (%s): %s", lastLines(answer, 1), remedy)
 	}
@@ -131,7 +142,7 @@ func wantsPassword(refusal string) bool {
 	return strings.Contains(refusal, "password") || strings.Contains(refusal, "authentication is required")
 }
 
-// Destination returns the text that Dial was given.
+// Destination returns the text that Dial was given, or Here.
 func (c *Conn) Destination() string { return c.destination }
 
 // Run runs a POSIX shell script as root, with "set -eu", in the directory "/" and in the C locale. The script has args
@@ -152,7 +163,7 @@ func (c *Conn) Pipe(ctx context.Context, stdin io.Reader, script string, args ..
 		return "", err
 	}
 	var stdout, stderr bytes.Buffer
-	cmd := c.command(ctx, "--", c.destination, c.sudo+launcher)
+	cmd := c.launch(ctx)
 	cmd.Stdin = io.MultiReader(strings.NewReader(c.password+line), stdin)
 	cmd.Stdout = &limitedWriter{buffer: &stdout}
 	cmd.Stderr = &limitedWriter{buffer: &stderr}
@@ -165,6 +176,8 @@ func (c *Conn) Pipe(ctx context.Context, stdin io.Reader, script string, args ..
 		return result.stdout, &ExitError{Code: result.code, Stderr: result.stderr}
 	case ctx.Err() != nil:
 		return "", context.Cause(ctx)
+	case c.isHere():
+		return "", errs.New(errs.Unavailable, "the shell has ended early (%v): %s", err, lastLines(result.stderr, 1))
 	case cmd.ProcessState == nil:
 		return "", errs.New(errs.Invalid, "run ssh: %w; install the OpenSSH client", err)
 	case result.started:
@@ -176,6 +189,9 @@ func (c *Conn) Pipe(ctx context.Context, stdin io.Reader, script string, args ..
 
 // HostName returns the name or address to which ssh connects, after it has applied the user's configuration.
 func (c *Conn) HostName(ctx context.Context) (string, error) {
+	if c.isHere() {
+		return "127.0.0.1", nil
+	}
 	out, err := c.command(ctx, "-G", "--", c.destination).Output()
 	if err != nil {
 		return "", fmt.Errorf("read the configuration of ssh: %w", err)
@@ -191,6 +207,9 @@ func (c *Conn) HostName(ctx context.Context) (string, error) {
 
 // Close ends the connection.
 func (c *Conn) Close() {
+	if c.isHere() {
+		return
+	}
 	cmd := exec.Command(c.program(), c.arguments("-O", "exit", "--", c.destination)...)
 	cmd.Env = c.cfg.Environ
 	if cmd.Start() == nil {

@@ -131,7 +131,7 @@ VIA=sudo exec "$@"`
 		{"sudo-rs", strings.Replace(withPassword, "a password", "interactive authentication", 1), "open $esame", ""},
 		{"no sudoer", `echo "sudo: I'm afraid I can't do that" >&2; exit 1`, "unused", "cannot use sudo (sudo: I'm afraid"},
 		{"wrong password", withPassword, "guess", "sudo refused"},
-		{"nobody to ask", withPassword, "", "a password is required): connect as root"},
+		{"nobody to ask", withPassword, "", "a password is required): log in as root"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := fakeSSH(t, noisyLogin, "1000", c.sudo)

@@ -34,7 +34,7 @@ func (c *Conn) Start(ctx context.Context, script string, args ...string) (*Dialo
 		return nil, err
 	}
 	ctx, d.cancel = context.WithCancel(ctx)
-	d.cmd = c.command(ctx, "--", c.destination, c.sudo+launcher)
+	d.cmd = c.launch(ctx)
 	d.cmd.Stderr = &limitedWriter{buffer: &d.stderr}
 	stdin, inErr := d.cmd.StdinPipe()
 	stdout, outErr := d.cmd.StdoutPipe()
@@ -87,6 +87,9 @@ func (d *Dialog) Close() {
 // Tunnel connects to a TCP address from the machine. If that fails, the first read of the connection fails. The
 // connection lasts until it is closed or ctx ends.
 func (c *Conn) Tunnel(ctx context.Context, addr string) (net.Conn, error) {
+	if c.isHere() {
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	}
 	cmd := c.command(ctx, "-W", addr, "--", c.destination)
 	near, far := net.Pipe()
 	stdin, inErr := cmd.StdinPipe()
