@@ -37,3 +37,32 @@ func (q Quorum) Needed() int { return q.Voters/2 + 1 }
 
 // Spare returns how many more voters may fail. It is negative without a quorum.
 func (q Quorum) Spare() int { return q.Up - q.Needed() }
+
+// OnlyVoter returns the server that votes alone because the cluster has more than one server, but not three that
+// respond. It returns nil for any other cluster.
+func OnlyVoter(members []*Member) *Member {
+	var voter *Member
+	responding := 0
+	for _, m := range members {
+		if m.Votes() {
+			voter = m
+		}
+		if m.Responds() {
+			responding++
+		}
+	}
+	if len(members) < 2 || responding >= 3 || QuorumOf(members).Voters != 1 {
+		return nil
+	}
+	return voter
+}
+
+// StandsBy reports whether a server follows the OnlyVoter of members, and so is not expected to get a vote.
+func (m *Member) StandsBy(members []*Member) bool {
+	return m.GetSuffrage() == "nonvoter" && OnlyVoter(members) != nil
+}
+
+// RestartInterrupts reports whether the cluster has no quorum while one of its servers restarts, even after a drain.
+func RestartInterrupts(members []*Member) bool {
+	return QuorumOf(members).Voters < 3 && OnlyVoter(members) == nil
+}

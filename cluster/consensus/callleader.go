@@ -108,6 +108,9 @@ func (c *Consensus) noLeader() error {
 	case voters == 0:
 		return errs.New(errs.Unavailable,
 			"this node has not been added to the cluster yet: try another node or try again")
+	case voters == 1 && up == 0:
+		return errs.New(errs.Unavailable, "no quorum (the only node that votes is down): start it, "+
+			`or read this node's own state with -stale. If it is lost for good, see "waypoint machine recover"`)
 	case up >= need:
 		return errs.New(errs.Unavailable,
 			"no leader at the moment (%d of %d nodes up): try again, or read this node's own state with -stale",

@@ -9,10 +9,12 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/cluster/consensus"
 	"waypoint/cluster/gossip"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/protocol"
 )
 
@@ -93,7 +95,7 @@ func (r *reconciler) reconcile(ctx context.Context, now time.Time) error {
 	if err := r.replaceGossipKey(ctx, members, servers); err != nil {
 		return err
 	}
-	if changed, err := r.promote(members, servers, now); changed || err != nil {
+	if changed, err := r.changeVotes(tx, servers, now); changed || err != nil {
 		return err
 	}
 	if changed, err := r.add(members, servers, tx.Meta().NodeVersion); changed || err != nil {
@@ -176,20 +178,57 @@ func (r *reconciler) isReadyToVote(healthyFor time.Duration, lastLog uint64) boo
 	return healthyFor >= r.cfg.Tuning.Promote && lastLog >= r.allAddedAt
 }
 
-// promote makes a voter of a node that is ready for that.
-func (r *reconciler) promote(
-	members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time,
-) (bool, error) {
-	for id, since := range r.healthySince {
-		contact, _ := r.replica.Transport.Contact(raft.ServerID(id))
-		if _, ok := servers[id]; !ok || members[id] == nil || !r.isReadyToVote(now.Sub(since), contact.LastLog) {
-			continue
+// changeVotes takes the step that nextVoteChange decides on, and reports whether there was one.
+func (r *reconciler) changeVotes(tx *state.Tx, servers map[string]raft.Server, now time.Time) (bool, error) {
+	var leader candidate
+	var others []candidate
+	for id, s := range servers {
+		if id == r.cfg.Self.GetId() {
+			leader = r.describe(tx, s, now)
+		} else {
+			others = append(others, r.describe(tx, s, now))
 		}
-		r.cfg.Logger.Info("promoting node to voter", "node", id, "name", members[id].GetName())
+	}
+	change := nextVoteChange(leader, others, tx.AvoidsTwoVoters())
+	id := change.id
+	name := tx.Node(id).GetName()
+	switch change.action {
+	case promote:
+		r.cfg.Logger.Info("promoting node to voter", "node", id, "name", name)
 		future := r.replica.Raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeLimit)
 		return true, awaitChange("promote node "+id, future)
+	case demote:
+		r.cfg.Logger.Info("demoting node, because two voters tolerate no failure", "node", id, "name", name)
+		return true, awaitChange("demote node "+id, r.replica.Raft.DemoteVoter(raft.ServerID(id), 0, changeLimit))
+	case transferLeadership:
+		r.cfg.Logger.Info("handing the only vote over", "node", id, "name", name)
+		return true, r.cfg.Consensus.TransferLeadershipTo(id)
 	}
 	return false, nil
+}
+
+// describe gathers what the vote of a server depends on.
+func (r *reconciler) describe(tx *state.Tx, s raft.Server, now time.Time) candidate {
+	c := candidate{id: string(s.ID), votes: s.Suffrage == raft.Voter}
+	node := tx.Node(c.id)
+	if node == nil {
+		return c
+	}
+	c.healthy = r.isHealthy(c.id, now)
+	c.drained = node.GetDrainedAt() != nil
+	if since, ok := r.healthySince[c.id]; ok {
+		contact, _ := r.replica.Transport.Contact(s.ID)
+		c.ready = r.isReadyToVote(now.Sub(since), contact.LastLog)
+	}
+	for _, m := range tx.Machines() {
+		if m.GetServer() == node.GetName() {
+			role := tx.MachineRunner(m.GetName()).GetSwarmRole()
+			c.manager = role == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+			c.worker = role == runnerpb.SwarmRole_SWARM_ROLE_WORKER
+			c.machineDrained = tx.Drained(m.GetName())
+		}
+	}
+	return c
 }
 
 // awaitChange waits for a change of Raft's configuration.

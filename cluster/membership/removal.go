@@ -124,6 +124,9 @@ func (r *Removal) check(req *nodepb.RemoveNodeRequest, now time.Time) error {
 	switch {
 	case term == nil:
 		return errs.New(errs.Unavailable, "this node does not lead any more")
+	case voters == 0 && len(servers) > 1 && r.cfg.Store.Read().AvoidsTwoVoters():
+		return errs.New(errs.Conflict, "node %s is the only voter: "+
+			`hand its vote over with "waypoint operator upgrade drain %[1]s" first`, req.GetNodeId())
 	case voters == 0:
 		return errs.New(errs.Conflict, "node %s is the only voter: add another node first", req.GetNodeId())
 	case up >= need || req.GetForce():

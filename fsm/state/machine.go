@@ -76,3 +76,10 @@ func (tx *Tx) MachineSettings() *machinepb.Settings {
 	}
 	return row
 }
+
+// AvoidsTwoVoters reports whether only one of two servers votes. Clusters that were set up by hand let both vote, and
+// so does a leader from before node version 7.
+func (tx *Tx) AvoidsTwoVoters() bool {
+	const since = 7
+	return tx.Meta().NodeVersion >= since && len(tx.Machines()) > 0
+}

@@ -82,6 +82,11 @@ func (s *Service) DrainStatus(
 		Connected: groupInstances(connected(tx, node)),
 	}
 	countVoters(reply, members, answers, tx.Meta().Index)
+	// The only voter has not finished handing its leadership over until its successor has demoted it.
+	isOneOfTwoVoters := reply.GetVoters() == 2 && reply.GetNeeded() > 0
+	if isOneOfTwoVoters && node.GetDrainedAt() != nil && tx.AvoidsTwoVoters() {
+		reply.Leader = true
+	}
 	if tx.SteersVisitors() && node.GetUrlAddr() != "" && node.GetDrainedAt() != nil {
 		reply.DnsWait = dnsWait(tx, s.cfg.Now().Sub(node.GetDrainedAt().AsTime()), own.GetVisited())
 	}
