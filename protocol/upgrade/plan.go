@@ -14,7 +14,7 @@ type Plan struct {
 	Release string `json:"release"` // the release to upgrade to
 	Steps   []Step `json:"steps"`   // one per server that is not upgraded yet
 	// Interrupts means that there is no quorum while a voter restarts, because the cluster has
-	// fewer than three voters.
+	// one server, or two that both vote.
 	Interrupts bool `json:"interrupts"`
 	// Afterwards are the components that should be upgraded after the servers.
 	Afterwards []Component `json:"afterwards"`
@@ -45,7 +45,7 @@ func NewPlan(a *Assessment, c *clusterpb.ComponentsResponse) *Plan {
 			p.Steps = append(p.Steps, p.step(m, len(c.GetMembers()) > 1))
 		}
 	}
-	p.Interrupts = clusterpb.QuorumOf(c.GetMembers()).Voters < 3
+	p.Interrupts = clusterpb.RestartInterrupts(c.GetMembers())
 	order := []string{"nonvoter", "follower", "leader"}
 	slices.SortStableFunc(p.Steps, func(x, y Step) int {
 		byRole := cmp.Compare(slices.Index(order, x.Role), slices.Index(order, y.Role))

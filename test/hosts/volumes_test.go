@@ -285,6 +285,7 @@ func TestCopiesOutliveTheirMachines(t *testing.T) {
 	verify()
 
 	t.Log("the next writer is lost, and the quorum with it")
+	second = moveWithinPair(l, app.project, awaitPair(l))
 	remaining := second.GetConfirmers()[0]
 	l.PowerOff(second.GetWriter())
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead`, "operator", "members", "-stale") })
@@ -293,6 +294,7 @@ func TestCopiesOutliveTheirMachines(t *testing.T) {
 	harness.Prints(t, l.Laptop(append(move, "data")...), 2, approve)
 	l.Machine(remaining).Run("! test -e " + copiespb.Path(first.GetId()))
 	l.show(l.Laptop(append(move, approve, "data")...))
+	upIn(l, app.project, nil, "-remote", "-force") // The only manager of the swarm is lost too.
 	visitAll(l, app)()
 
 	t.Log("new machines get copies")

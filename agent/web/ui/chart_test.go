@@ -69,7 +69,7 @@ func TestTheClusterPageHasEachServer(t *testing.T) {
 	must.NoError(t, err)
 	silent := &clusterpb.Member{Node: &clusterpb.Node{Name: "n1"}, Gossip: "dead", Suffrage: "voter"}
 	behind := &clusterpb.Member{Node: &clusterpb.Node{Name: "n2"}, Gossip: "alive", Suffrage: "voter", AppliedIndex: 10, Archives: &clusterpb.ArchiveStatus{Error: "disk full"}}
-	page := &clusterPage{Servers: []server{{silent, 5000}, {behind, 5000}}, Runners: []runner{{&runnerpb.Runner{Name: "build", Labels: map[string]string{"zone": "a"}}}}}
+	page := &clusterPage{Servers: []server{{Member: silent, newest: 5000}, {Member: behind, newest: 5000}}, Runners: []runner{{&runnerpb.Runner{Name: "build", Labels: map[string]string{"zone": "a"}}}}}
 	v := &view{conn: &calls{}, User: &authpb.WhoAmIResponse{Role: authpb.Role_ROLE_VIEWER}}
 	var out strings.Builder
 	must.NoError(t, templates.execute(&out, "cluster", "live", content{v, page}))

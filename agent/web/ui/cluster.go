@@ -24,17 +24,21 @@ type clusterPage struct {
 
 // server is a server of the cluster.
 type server struct {
-	Member *clusterpb.Member
-	newest uint64 // the highest index that any server has applied
+	Member   *clusterpb.Member
+	newest   uint64 // the highest index that any server has applied
+	standsBy bool   // it gets no vote until there is a third server
 }
 
 // memberState is the state of a server.
-func memberState(m *clusterpb.Member) state {
+func memberState(s server) state {
+	m := s.Member
 	switch {
 	case !m.Responds():
 		return failure("Does not respond")
 	case m.GetNode().GetDrainedAt() != nil:
 		return warning("Drained: clients are moved to other servers")
+	case s.standsBy:
+		return usual("Follower: it votes once there are three servers")
 	case !m.Votes():
 		return busy("Joining: it has no vote yet")
 	case m.GetLeader():
@@ -116,7 +120,7 @@ func loadCluster(v *view) (any, error) {
 		newest = max(newest, m.GetAppliedIndex())
 	}
 	for _, m := range members.GetMembers() {
-		page.Servers = append(page.Servers, server{m, newest})
+		page.Servers = append(page.Servers, server{m, newest, m.StandsBy(members.GetMembers())})
 	}
 	runners, err := runnerpb.NewRunnerServiceClient(v.conn).List(v.ctx, &runnerpb.ListRequest{})
 	if err != nil && !errs.Is(err, errs.PermissionDenied) {
@@ -137,6 +141,9 @@ func quorum(members []*clusterpb.Member) state {
 	switch {
 	case spare < 0:
 		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, q.Needed()))
+	case clusterpb.OnlyVoter(members) != nil:
+		return usual(fmt.Sprintf("Only %s votes, so the cluster cannot lose that server: that takes 3.",
+			clusterpb.OnlyVoter(members).GetNode().GetName()))
 	case up < voters && spare == 0:
 		return warning(fmt.Sprintf("%d of %d servers respond. If one more is lost, changes wait until it is back.",
 			up, voters))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/databasepb"
 	"waypoint/errs"
 )
@@ -51,6 +52,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	if !req.Quorum {
 		p.step("Make the server on %s a cluster of its own.", req.Remaining)
 		p.Losses = append(p.Losses, Loss{Text: "any change to its own state that had not reached " + req.Remaining})
+		p.addLossOfStandby(c, req.Remaining)
 	}
 	if c.HasSwarm() {
 		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Remaining)
@@ -100,6 +102,17 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 		}
 	}
 	return nil
+}
+
+// addLossOfStandby is for a remaining server without a vote. The voter has needed it for nothing, so it may have taken
+// over volumes that this server's state still shows as its own.
+func (p *Recovery) addLossOfStandby(c *Cluster, remaining string) {
+	if !c.Member(c.Machine(remaining).GetMachine().GetServer()).StandsBy(c.Members) {
+		return
+	}
+	voter := clusterpb.OnlyVoter(c.Members).GetNode().GetName()
+	p.Losses = append(p.Losses, Loss{Text: fmt.Sprintf("if %s was off or cut off before %s failed: "+
+		"all writes to volumes and databases that %[2]s has confirmed alone since then", remaining, voter)})
 }
 
 // planRemainingMember says what the roles that were recorded last mean for a database. The repair decides anew.

@@ -27,6 +27,10 @@ func TestRecovery(t *testing.T) {
 		}, RecoveryRequest{Reachable: []string{"d"}}, []string{"Remove b, c, e from"}},
 		"repeated after the server": {func(c *Cluster) { c.Members = c.Members[:1] },
 			RecoveryRequest{Quorum: true, Begun: []string{"b", "c"}}, []string{"Remove b, c from", "!of its own"}},
+		"the second of two is left": {func(c *Cluster) {
+			c.Members = c.Members[:2]
+			c.Member("a").Suffrage = "nonvoter"
+		}, RecoveryRequest{}, []string{"that b has confirmed alone", "!refused"}},
 		"a quorum": {func(*Cluster) {}, RecoveryRequest{Quorum: true}, []string{"refused", "has a quorum"}},
 		"a quorum of servers that were added since": {func(*Cluster) {},
 			RecoveryRequest{Quorum: true, Begun: []string{"x"}}, []string{"refused", "has a quorum"}},

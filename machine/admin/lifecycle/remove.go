@@ -16,6 +16,10 @@ import (
 // boundApp is the kind of the findings about an app that only one machine can run.
 const boundApp = "bound-app"
 
+// TwoServers says in a plan what each loss costs a cluster in which one of two servers votes.
+const TwoServers = `If the other machine is lost, the voter takes over by itself. If the voter is lost, writes and ` +
+	`changes stop until it is back, or until "waypoint machine recover". "waypoint machine check" has the details.`
+
 // RemovalRequest says which machine is to leave the cluster.
 type RemovalRequest struct {
 	Name string
@@ -137,13 +141,17 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 		return nil
 	}
 	var left clusterpb.Quorum
+	handsVoteOver := p.Alive && clusterpb.OnlyVoter(c.Members).GetNode().GetId() == p.Server.GetId()
 	for _, m := range c.Members {
 		if m.GetNode().GetId() != p.Server.GetId() {
-			left.Count(m.Votes(), m.Responds())
+			left.Count(m.Votes() || (handsVoteOver && m.Responds()), m.Responds())
 		}
 	}
 	switch {
 	case p.Alive && req.Successor != "": // The successor's server votes before this one leaves.
+	case left.Voters == 0 && len(c.Members) > 1:
+		return errs.New(errs.Conflict, `%s has the only server that votes, and no other one can take that over: `+
+			`see "waypoint operator members"`, req.Name)
 	case left.Voters == 0:
 		return errs.New(errs.Conflict, `%s has the only server: add another machine first, or use `+
 			`"waypoint machine replace"`, req.Name)
@@ -151,6 +159,8 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 		return errs.New(errs.Conflict, "without %s, the servers have no quorum (%d of %d are up, %d needed): "+
 			"start the others, or remove those that are lost first. -force removes it anyway",
 			req.Name, left.Up, left.Voters, left.Needed())
+	case len(c.Members) == 3 && req.Successor == "" && status.GetRegistered():
+		p.note("With fewer than three servers, only one votes. %s", TwoServers)
 	case left.Voters < 3 && req.Successor == "":
 		p.note(`With fewer than three servers, the cluster stops when one of them fails: see "waypoint machine add".`)
 	}

@@ -74,6 +74,15 @@ func TestRemovalOfAMachineThatRuns(t *testing.T) {
 		"no quorum afterward": {func(c *Cluster) { c.switchOff("b") }, on, []string{"refused", "1 of 2 are up", "-force"}},
 		"the only server": {func(c *Cluster) { c.Members = c.Members[2:] }, RemovalRequest{Reachable: true, Force: true},
 			[]string{"refused", "the only server"}},
+		"the voter of two": {func(c *Cluster) {
+			c.Members = c.Members[1:]
+			c.Member("b").Suffrage = "nonvoter"
+		}, on, []string{"Drain c.", "Remove c from the servers"}},
+		"the voter of two while the other is off": {func(c *Cluster) {
+			c.Members = c.Members[1:]
+			c.Member("b").Suffrage = "nonvoter"
+			c.switchOff("b")
+		}, on, []string{"refused", "the only server that votes"}},
 		"set up by hand": {func(c *Cluster) { c.Machine("c").Registered = false }, on, []string{"refused", "machine init"}},
 		"without ssh":    {func(*Cluster) {}, RemovalRequest{}, []string{"refused", `"ssh root@c"`}},
 		"its successor comes first": {func(c *Cluster) { c.addVolume("c", "a") }, RemovalRequest{Reachable: true, Successor: "e"},

@@ -78,6 +78,10 @@ func DescribeUpgrade(c *Cluster, plan []Upgrade, release string) Summary {
 		s.note("With fewer than three servers, there is no quorum while one restarts: changes and new jobs wait, " +
 			"and requests to its address fail.")
 	}
+	if len(c.Members) == 2 && c.Interrupts() {
+		s.note("Both servers vote now, so the loss of either stops the cluster. From release 0.5 on, only one votes. %s",
+			TwoServers)
+	}
 	return s
 }
 
@@ -120,7 +124,7 @@ func (u Upgrade) rank() int {
 
 // Interrupts reports whether the cluster has no quorum while one of its servers restarts.
 func (c *Cluster) Interrupts() bool {
-	return clusterpb.QuorumOf(c.Members).Voters < 3
+	return clusterpb.RestartInterrupts(c.Members)
 }
 
 // Unhealthy returns what is still wrong with the machine after its restart, or "" if it runs the target and works as
@@ -136,7 +140,7 @@ func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
 		return "its server does not run " + target.GetRelease()
 	case u.Server != nil && !server.Responds():
 		return "its server does not respond"
-	case u.Server.Votes() && !server.Votes():
+	case u.Server.Votes() && !server.Votes() && !server.StandsBy(c.Members):
 		return "its server does not vote"
 	case server.GetNode().GetUrlDownAt() != nil:
 		return "its server does not serve URLs"

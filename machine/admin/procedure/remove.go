@@ -112,6 +112,7 @@ func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error
 	if err != nil {
 		return unfinished(err)
 	}
+	r.keepOneManager(ctx, c)
 	r.todos = append(r.todos, c.StrandedVolumes()...)
 	return nil
 }

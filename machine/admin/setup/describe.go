@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"waypoint/machine/admin/lifecycle"
 )
 
 // describe fills in the steps and notes.
@@ -110,7 +112,8 @@ func (p *Plan) notes(s *survey) (notes []string) {
 		note(f.platform.lacksBtrfs && s.registered(m.Name) == nil,
 			"The kernel of %s has no btrfs, or is older than 5.10, so the machine can keep only plain volumes.", m.Name)
 	}
-	note(servers < 3, "With fewer than three servers, the cluster stops when one of them is off. "+
+	note(servers == 2, "With fewer than three servers, only the first one votes. %s", lifecycle.TwoServers)
+	note(servers < 2, "With fewer than three servers, the cluster stops when one of them is off. "+
 		`"waypoint machine add" adds more.`)
 	for _, node := range s.remainingNodes() {
 		isGiven := slices.ContainsFunc(p.Machines, func(m *Machine) bool { return m.Server == node.GetName() })

@@ -122,14 +122,15 @@ func (s *Setup) keepServer(ctx context.Context, m *Machine) error {
 		serverConfig, config, firstStartEnv, firstStartDropIn, firstToken)
 }
 
-// awaitVoters waits until the cluster can count on the servers of the plan.
+// awaitVoters waits until the cluster can count on the servers of the plan. The second of two gets no vote.
 func (s *Setup) awaitVoters(ctx context.Context) error {
 	return s.session.await(ctx, func(c *clusterState) string {
 		for _, m := range s.Plan.Machines {
-			votes := func(member *clusterpb.Member) bool {
-				return member.GetNode().GetName() == m.Server && member.Votes()
+			hasJoined := func(member *clusterpb.Member) bool {
+				standsBy := member.Responds() && member.StandsBy(c.members)
+				return member.GetNode().GetName() == m.Server && (member.Votes() || standsBy)
 			}
-			if m.Server != "" && !slices.ContainsFunc(c.members, votes) {
+			if m.Server != "" && !slices.ContainsFunc(c.members, hasJoined) {
 				return fmt.Sprintf(`the server %s does not vote: see "waypoint operator members"`, m.Server)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/rpc/diagnosis/inventory"
 )
@@ -69,11 +70,26 @@ func (k *checker) checkServers() {
 		}
 		text := fmt.Sprintf("the servers lose their quorum (%d of %d left): nothing can be deployed or changed, "+
 			"and PostgreSQL cannot fail over", left.Up, left.Voters)
-		if left.Voters == 1 {
+		if len(k.where(standsBy)) > 0 {
+			text = "the only server that votes stops: nothing is taken over, and changes and writes to volumes with " +
+				`copies fail until it is back, or until "waypoint machine recover" and a new deployment`
+		} else if left.Voters == 1 {
 			text = "the only server stops, and with it the URLs of all apps"
 		}
-		k.add(m.Name, outage(ServerQuorum, nil, text, voters.remedy(m, addMachines)))
+		k.addRoleOutage(m, outage(ServerQuorum, nil, text, voters.remedy(m, addMachines)))
 	}
+}
+
+func standsBy(m *inventory.Machine) bool { return m.Server != nil && m.Server.StandsBy }
+
+// addRoleOutage records that the cluster cannot do without a role of a machine. The first of two machines can be drained
+// all the same: the second gets the vote and the apps, and only jobs wait.
+func (k *checker) addRoleOutage(m *inventory.Machine, f *machinepb.Finding) {
+	carriesOn := func(other *inventory.Machine) bool { return other != m && serverAvailable(other) && runnerAvailable(other) }
+	if m.Server != nil && m.Server.PassesVote && slices.ContainsFunc(k.Machines, carriesOn) {
+		f.BlocksDrain = false
+	}
+	k.add(m.Name, f)
 }
 
 func isManager(m *inventory.Machine) bool {
@@ -97,7 +113,11 @@ func (k *checker) checkManagers() {
 		}
 		text := fmt.Sprintf("the swarm's managers lose their quorum (%d of %d left): "+
 			"containers cannot be deployed, moved or restarted", left, total)
-		k.add(m.Name, outage(ManagerQuorum, nil, text, managers.remedy(m, otherwise)))
+		remedy := managers.remedy(m, otherwise)
+		if total == 2 && standsBy(m) {
+			remedy = managers.remedy(m, fmt.Sprintf(`run "docker node demote %s" on the other manager`, m.Name))
+		}
+		k.addRoleOutage(m, outage(ManagerQuorum, nil, text, remedy))
 	}
 }
 
@@ -111,7 +131,7 @@ func (k *checker) checkRunners() {
 	for _, m := range runners.machines {
 		if m.RunnerConnected() && runners.without(m) == 0 {
 			text := "the only runner that deploys stops, so jobs wait, such as deploys from Git"
-			k.add(m.Name, outage(OnlyRunner, nil, text, runners.remedy(m, addMachines)))
+			k.addRoleOutage(m, outage(OnlyRunner, nil, text, runners.remedy(m, addMachines)))
 		}
 	}
 }

@@ -64,7 +64,7 @@ func gatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *g
 		g.add(row.GetName()).Row = row
 	}
 	for _, member := range servers {
-		g.addServer(member)
+		g.addServer(member, servers)
 	}
 	for _, runner := range tx.Runners() {
 		g.addRunner(runner)
@@ -113,7 +113,7 @@ func (g *gatherer) machineOfServer(name string) *Machine {
 	return m
 }
 
-func (g *gatherer) addServer(member *clusterpb.Member) {
+func (g *gatherer) addServer(member *clusterpb.Member, all []*clusterpb.Member) {
 	node := member.GetNode()
 	g.machineOfServer(node.GetName()).Server = &Server{
 		ID:          node.GetId(),
@@ -124,6 +124,8 @@ func (g *gatherer) addServer(member *clusterpb.Member) {
 		JoinedAt:    timeOf(node.GetJoinedAt()),
 		Responds:    member.Responds(),
 		Voter:       member.Votes(),
+		StandsBy:    member.StandsBy(all) && g.tx.AvoidsTwoVoters(),
+		PassesVote:  clusterpb.QuorumOf(all).Voters < 3 && g.tx.AvoidsTwoVoters(),
 		Leader:      member.GetLeader(),
 		Drained:     node.GetDrainedAt() != nil,
 		ServesURLs:  node.GetUrlAddr() != "",

@@ -99,6 +99,8 @@ type Server struct {
 	JoinedAt    time.Time
 	Responds    bool
 	Voter       bool
+	StandsBy    bool // it gets no vote until there is a third server
+	PassesVote  bool // a drain leaves another server as the only voter
 	Leader      bool
 	Drained     bool
 	ServesURLs  bool

@@ -44,7 +44,7 @@ func faults(c *inventory.Cluster, m *inventory.Machine, found map[string]*Proble
 	case m.Server == nil, found[serverKey(m.Server.ID)] != nil:
 	case !m.Server.Responds:
 		all = append(all, "its server does not respond")
-	case !m.Server.Voter:
+	case !m.Server.Voter && !m.Server.StandsBy:
 		all = append(all, "its server has no vote yet")
 	}
 	shouldHaveRunner := m.Row != nil || m.Runner != nil

@@ -32,6 +32,9 @@ func serverKey(nodeID string) string { return keyOf(notifypb.TypeServer, nodeID)
 func (s *scan) checkServers() {
 	quorum := clusterpb.QuorumOf(s.Servers)
 	impact := fmt.Sprintf("%d of %s are up", quorum.Up, amount.Count(quorum.Voters, "voting server"))
+	if clusterpb.OnlyVoter(s.Servers).Responds() {
+		impact = "The only voting server is up"
+	}
 	if quorum.Spare() >= 0 {
 		impact += ", so the cluster works"
 	}
