@@ -141,7 +141,9 @@ func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) str
 	if isWeekly && s.tx.HasOneMachine() { // Who sets a window for a single machine has accepted its outage.
 		return s.runningJob()
 	}
-	if isWeekly && !result.GetSurvives() {
+	// Two machines never survive the loss of the first, but each of them can be drained.
+	isPair := len(s.tx.Machines()) == 2 && s.tx.AvoidsTwoVoters()
+	if isWeekly && !isPair && !result.GetSurvives() {
 		return result.GetSummary()
 	}
 	return interruption(result, name)

@@ -307,3 +307,12 @@ func TestAWindowPatchesTheOnlyMachineAndNeverLeavesItDrained(t *testing.T) {
 		t.Errorf("the round is %v, and the drain %v", c.round(), c.row("a").GetDrain())
 	}
 }
+
+func TestAWindowPatchesTwoMachinesThatCanBeDrained(t *testing.T) {
+	f := rpctest.New(t)
+	f.Machine("a", "192.0.2.1")
+	f.Machine("b", "192.0.2.2")
+	c := clusterOf(t, f)
+	c.listed.Check.Survives = false
+	c.wantPatched("b", "a")
+}
