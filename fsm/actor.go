@@ -3,11 +3,7 @@ package fsm
 import (
 	"waypoint/api/actorpb"
 	"waypoint/api/authpb"
-	"waypoint/internal/access"
 )
-
-// maxIssuers is how far a search follows a chain of tokens that have created each other.
-const maxIssuers = 32
 
 // actorOf returns who is behind a command. The commands of a job count as those of whoever started the job.
 func actorOf(o *op) *actorpb.Actor {
@@ -26,23 +22,10 @@ func actorOf(o *op) *actorpb.Actor {
 	if token.GetSession() {
 		actor.TokenId = token.GetCreatedBy()
 	}
-	if first := firstIssuer(o, token).GetSubject(); first != actor.GetName() {
+	if first := o.IssuerOf(token); first != actor.GetName() {
 		actor.Issuer = first
 	}
 	return actor
-}
-
-// firstIssuer follows the chain of a token's creators, and returns the last token before an admin's token
-// or the end of the chain.
-func firstIssuer(o *op, token *authpb.Token) *authpb.Token {
-	for range maxIssuers {
-		issuer := o.Token(token.GetCreatedBy())
-		if issuer == nil || access.RoleOf(issuer) == authpb.Role_ROLE_ADMIN {
-			break
-		}
-		token = issuer
-	}
-	return token
 }
 
 // automaticActor returns an actor without a token.

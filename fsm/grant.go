@@ -20,6 +20,9 @@ func (o *op) grant(asked *authpb.Token) (*authpb.Token, error) {
 	if asked.GetSession() {
 		return o.sessionToken(asked)
 	}
+	if own.GetRole() == authpb.Role_ROLE_VISITOR {
+		return nil, errs.New(errs.PermissionDenied, "the role visitor makes no tokens: ask an administrator for one")
+	}
 	if own.GetSession() {
 		// The new token may outlive the session, so it descends from the token that started the session.
 		own = o.Token(own.GetCreatedBy())
@@ -45,6 +48,7 @@ func (o *op) grant(asked *authpb.Token) (*authpb.Token, error) {
 		return nil, errs.New(errs.PermissionDenied, "only administrators make tokens for runners and servers")
 	}
 	token := proto.CloneOf(asked)
+	token.Issuer = o.IssuerOf(own)
 	if len(token.GetProjects()) == 0 {
 		token.Projects = own.GetProjects()
 		token.DestroyedProjects = own.GetDestroyedProjects()

@@ -112,7 +112,7 @@ func recordCreated(o *op, name string) {
 
 // descendsFromDestroyer reports whether a token got its projects from a token that the destroyer of a project kept.
 func descendsFromDestroyer(o *op, p *projectpb.Predecessor, token *authpb.Token) bool {
-	for range maxIssuers {
+	for range state.MaxIssuers {
 		if len(token.GetProjects()) == 0 { // A token for all projects may give access to any project.
 			return false
 		}

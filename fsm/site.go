@@ -10,6 +10,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/protocol"
 )
 
 // aboutApp is for commands that name an app in a workspace.
@@ -32,7 +33,31 @@ func rulesSet(o *op, c *commandpb.RulesSet) (*commandpb.Result, error) {
 		Maintenance:    o.Site(c.GetApp()).GetMaintenance(),
 	}
 	keepRestrictions(o, row)
+	if err := keepLogin(o, row); err != nil {
+		return nil, err
+	}
 	return putSite(o, row), nil
+}
+
+// keepLogin keeps the new rules of a site from ending its login by accident. A fork keeps its login, because a project
+// file may ask for it by the workspace's name. A runner before release 0.5 overlooks the login in a Compose file.
+func keepLogin(o *op, site *hostnamepb.Site) error {
+	old := o.Site(site.GetApp()).GetRules()
+	if !o.active(nodeVersion7) || !old.GetLogin() || site.GetRules().GetLogin() {
+		return nil
+	}
+	if isPlainFork(o, site.GetApp()) {
+		rules := &hostnamepb.Rules{Login: true, LoginExcept: old.GetLoginExcept()}
+		proto.Merge(rules, site.GetRules())
+		site.Rules = rules
+		return nil
+	}
+	release := o.Runner(o.caller.job.GetRunnerId()).GetBuild().GetRelease()
+	if o.caller.job != nil && protocol.CompareReleases(release, "0.5.0") < 0 {
+		return errs.New(errs.Conflict, "app %s has a login, which this runner does not know: "+
+			"deploy with release 0.5 or newer", site.GetApp().GetApp())
+	}
+	return nil
 }
 
 // maintenanceSet begins or ends the maintenance of a site.

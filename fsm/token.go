@@ -60,6 +60,9 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 		row.Workspaces = token.GetWorkspaces()
 	}
 	row.Link = token.GetLink() && o.active(nodeVersion7)
+	if o.active(nodeVersion7) {
+		row.Issuer = token.GetIssuer()
+	}
 	row.CreatedBy = cmp.Or(row.CreatedBy, creator)
 	state.Put(o.WriteTx, row)
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -22,7 +23,7 @@ func checkRules(app *projectfile.App, plan *plugin.Plan) error {
 
 func errUnprotected(app *projectfile.App) error {
 	return errs.New(errs.Invalid, "app %s runs without the entrypoint, so its requests do not pass the URL service: "+
-		"remove htpasswd and allow from its url block, or use the entrypoint", app.Name)
+		"remove login, htpasswd and allow from its url block, or use the entrypoint", app.Name)
 }
 
 // setRules tells the cluster what the url block says about requests.
@@ -34,7 +35,14 @@ func (s *deployStage) setRules(ctx context.Context) error {
 		return nil // A restore must not bring back a password that has been changed since.
 	}
 	sites := hostnamepb.NewSiteServiceClient(s.Conn)
-	_, err := sites.SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.Fence, Rules: s.app.Rules})
+	set := sites.SetRules
+	if s.app.Rules.GetLogin() {
+		set = sites.SetLoginRules
+	}
+	_, err := set(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.Fence, Rules: s.app.Rules})
+	if errs.Is(err, errs.Unimplemented) && s.app.Rules.GetLogin() {
+		return access.LoginUnsupported()
+	}
 	if errs.Is(err, errs.Unimplemented) {
 		return errs.New(errs.Unimplemented, "htpasswd, allow, compress and pages in a url block need release 0.2 "+
 			"on all servers: see \"waypoint operator upgrade check\"")

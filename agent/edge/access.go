@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -24,37 +25,50 @@ const (
 	maxCookies = 4
 )
 
-// Ticket returns the URL of a host with a ticket, which admits the client if the host is private.
-func (e *Edge) Ticket(host string) (string, error) {
-	ticket, err := e.sign(ticketName, host, ticketLifetime)
+// Ticket returns the URL of a host with a ticket, which admits the holder of a token if the host is private.
+func (e *Edge) Ticket(host, tokenID string) (string, error) {
+	ticket, err := e.sign(ticketName, host, tokenID, ticketLifetime)
 	return e.ShownURL(host) + "?" + ticketName + "=" + ticket, err
 }
 
-// sign returns a text that is valid for a purpose at a host. The text consists of its expiry in Unix seconds,
-// a dot, and the HMAC-SHA256 of the purpose, the host and the expiry.
-func (e *Edge) sign(purpose, host string, lifetime time.Duration) (string, error) {
-	expires := strconv.FormatInt(e.cfg.Now().Add(lifetime).Unix(), 10)
-	sum, err := e.mac(purpose, host, expires)
-	return expires + "." + sum, err
-}
-
-func (e *Edge) valid(purpose, host, text string) bool {
-	expires, sum, _ := strings.Cut(text, ".")
-	want, err := e.mac(purpose, host, expires)
-	if err != nil || !hmac.Equal([]byte(sum), []byte(want)) {
-		return false
+// sign returns a text that is valid for a purpose at a host. The text consists of claims, a dot, and the HMAC-SHA256 of
+// the purpose, the host and the claims. The claims are the expiry in Unix seconds and, once all servers can read it,
+// a hyphen and the token's ID.
+func (e *Edge) sign(purpose, host, tokenID string, lifetime time.Duration) (string, error) {
+	claims := strconv.FormatInt(e.cfg.Now().Add(lifetime).Unix(), 10)
+	if e.cfg.Store.Read().KnowsVisitors() {
+		claims += "-" + tokenID
 	}
-	end, err := strconv.ParseInt(expires, 10, 64)
-	return err == nil && e.cfg.Now().Unix() < end
+	sum, err := e.mac(purpose, host, claims)
+	return claims + "." + sum, err
 }
 
-func (e *Edge) mac(purpose, host, expires string) (string, error) {
+// verify reports whether a text from sign admits a client to a route. The visitor is nil if the text names no token.
+func (e *Edge) verify(ctx context.Context, purpose string, to *route, text string) (_ *visitor, isValid bool) {
+	claims, sum, _ := strings.Cut(text, ".")
+	want, err := e.mac(purpose, to.host, claims)
+	if err != nil || !hmac.Equal([]byte(sum), []byte(want)) {
+		return nil, false
+	}
+	expires, tokenID, _ := strings.Cut(claims, "-")
+	end, err := strconv.ParseInt(expires, 10, 64)
+	if err != nil || e.cfg.Now().Unix() >= end {
+		return nil, false
+	}
+	if tokenID == "" {
+		return nil, !e.cfg.Store.Read().KnowsVisitors()
+	}
+	v := findVisitor(ctx, &e.cfg, tokenID, to.app.ref)
+	return v, v != nil
+}
+
+func (e *Edge) mac(purpose, host, claims string) (string, error) {
 	key, err := e.cfg.AccessKey()
 	if err != nil {
 		return "", err
 	}
 	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte(purpose + "\x00" + host + "\x00" + expires))
+	mac.Write([]byte(purpose + "\x00" + host + "\x00" + claims))
 	// A new project gets the hosts of a destroyed project with the same name, but must not accept its cookies.
 	tx := e.cfg.Store.Read()
 	hostname, _ := tx.FindHost(host)
@@ -69,32 +83,48 @@ func (e *Edge) mac(purpose, host, expires string) (string, error) {
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
 }
 
-// admitPrivate reports whether the client may use a private host. If not, admitPrivate has answered the request.
-// A client that comes with a ticket gets a cookie and a redirect to the URL without the ticket.
-func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, to *route) bool {
-	// There may be several, because any app can set a cookie for the whole domain.
-	admits := func(cookie *http.Cookie) bool { return e.valid(cookieName, to.host, cookie.Value) }
-	cookies := r.CookiesNamed(cookieName)
-	ticket := r.URL.Query().Get(ticketName)
-	switch {
-	case r.Method == http.MethodGet && ticket != "" && e.valid(ticketName, to.host, ticket):
-		e.redeemTicket(w, r, to.host)
-	case slices.ContainsFunc(cookies[:min(len(cookies), maxCookies)], admits):
+// admitPrivate reports whether the client may use a private route. If not, admitPrivate has answered the request.
+func (x *exchange) admitPrivate(w http.ResponseWriter, r *http.Request) bool {
+	to := x.route
+	x.exception = matchException(to.except, sentPath(r))
+	if x.exception != "" {
 		return true
-	case to.login, to.site != nil && to.site.isPreview:
-		e.needsLogin(to, r).write(w, r)
-	default:
+	}
+	// There may be several, because any app can set a cookie for the whole domain.
+	cookies := r.CookiesNamed(cookieName)
+	for _, cookie := range cookies[:min(len(cookies), maxCookies)] {
+		if v, isValid := x.edge.verify(r.Context(), cookieName, to, cookie.Value); isValid {
+			x.visitor = v
+			return true
+		}
+	}
+	if to.login || to.site != nil && to.site.isPreview {
+		x.edge.needsLogin(to, r).write(w, r)
+	} else {
 		privateURL(to.host).write(w, r)
 	}
 	return false
 }
 
-// redeemTicket answers a request that has a valid ticket.
-func (e *Edge) redeemTicket(w http.ResponseWriter, r *http.Request, host string) {
-	value, err := e.sign(cookieName, host, cookieLifetime)
+func hasTicket(r *http.Request) bool { return strings.Contains(r.URL.RawQuery, ticketName+"=") }
+
+// redeemTicket answers a request that has a valid ticket with a cookie and a redirect to the URL without the ticket,
+// and reports whether it has. The route may be open, since another path of its host may need the cookie.
+func (e *Edge) redeemTicket(w http.ResponseWriter, r *http.Request, to *route) bool {
+	if r.Method != http.MethodGet || !hasTicket(r) || to.app == nil {
+		return false
+	}
+	v, isValid := e.verify(r.Context(), ticketName, to, r.URL.Query().Get(ticketName))
+	if !isValid {
+		return false
+	}
+	tokenID := ""
+	if v != nil {
+		tokenID = v.tokenID
+	}
+	value, err := e.sign(cookieName, to.host, tokenID, cookieLifetime)
 	if err != nil {
-		privateURL(host).write(w, r)
-		return
+		return false
 	}
 	http.SetCookie(w, &http.Cookie{
 		Name:     cookieName,
@@ -108,14 +138,19 @@ func (e *Edge) redeemTicket(w http.ResponseWriter, r *http.Request, host string)
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	http.Redirect(w, r, withoutTicket(r.URL), http.StatusSeeOther)
+	return true
+}
+
+// removeTicket returns a query without tickets. The other parameters stay as the client has written them.
+func removeTicket(query string) string {
+	isTicket := func(parameter string) bool { return strings.HasPrefix(parameter, ticketName+"=") }
+	return strings.Join(slices.DeleteFunc(strings.Split(query, "&"), isTicket), "&")
 }
 
 // withoutTicket returns the path and the query of a URL, without a ticket.
 func withoutTicket(from *url.URL) string {
-	query := from.Query()
-	query.Del(ticketName)
 	to := *from
-	to.RawQuery = query.Encode()
+	to.RawQuery = removeTicket(from.RawQuery)
 	// The result begins with exactly one slash, because browsers would read "//x" as the host x.
 	return "/" + strings.TrimLeft(to.RequestURI(), "/")
 }

@@ -35,6 +35,9 @@ type exchange struct {
 	deadline time.Time // when the request stops waiting for a ready instance
 	length   int64     // the length of the answer's body, which decides the size of its buffer
 
+	visitor   *visitor // nil unless a login has admitted the request
+	exception string   // the entry of route.except that has admitted the request, or ""
+
 	noted   *storage    // from before the app's first write that may be unconfirmed
 	notedAt time.Time   // a time before that write
 	socket  *heldSocket // set after a switch of protocols, if what the app sends waits for copies

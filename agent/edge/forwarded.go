@@ -2,6 +2,7 @@ package edge
 
 import (
 	"crypto/tls"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -80,10 +81,25 @@ func removeForged(header http.Header, fromTrustedProxy bool) {
 	for name := range header {
 		usual := http.CanonicalHeaderKey(strings.Map(hyphenForPunctuation, name))
 		isAboutClient := strings.HasPrefix(usual, "X-Forwarded-") || usual == "X-Real-Ip"
-		if isAboutClient && (!fromTrustedProxy || name != usual) {
+		if usual == userHeader || isAboutClient && (!fromTrustedProxy || name != usual) {
 			delete(header, name)
 		}
 	}
+}
+
+// trailerFilter is a body that applies removeForged to the trailers, which arrive with its end. Some servers add the
+// trailers to the header.
+type trailerFilter struct {
+	io.ReadCloser
+	trailer http.Header
+}
+
+func (f trailerFilter) Read(p []byte) (int, error) {
+	n, err := f.ReadCloser.Read(p)
+	if err == io.EOF {
+		removeForged(f.trailer, false)
+	}
+	return n, err
 }
 
 func hyphenForPunctuation(r rune) rune {

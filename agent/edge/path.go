@@ -3,6 +3,7 @@ package edge
 import (
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -86,6 +87,25 @@ func longest(sorted []*hostnamepb.Path, path string) string {
 		rest, hasPrefix := strings.CutPrefix(path, p.GetPath())
 		if hasPrefix && (rest == "" || rest[0] == '/') {
 			return p.GetPath()
+		}
+	}
+	return ""
+}
+
+// harmlessPath matches decoded paths without the characters that some app decodes again, drops, or reads as a dot or
+// a separator.
+var harmlessPath = regexp.MustCompile(`^[\pL\pN/_.~@:+,=!$&'()\[\] -]*$`)
+
+// matchException returns the exception that equals the sent path or is a parent of it, or "". The client must spell the
+// exception exactly, and no reading of the rest may lead out of it.
+func matchException(exceptions []string, sent string) string {
+	for _, exception := range exceptions {
+		if sent != exception && !strings.HasPrefix(sent, exception+"/") {
+			continue
+		}
+		decoded, err := url.PathUnescape(sent)
+		if err == nil && harmlessPath.MatchString(decoded) && !strings.Contains(decoded, "..") {
+			return exception
 		}
 	}
 	return ""

@@ -104,7 +104,7 @@ func TestTheTrialOfAnImportNeedsALogin(t *testing.T) {
 	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", Complete: true, InternalNetworks: true})
 	for _, host := range []string{"web.localhost", "web--v1.localhost", "web-81.localhost"} {
 		c.answers("403 The site at "+host+" needs a login", host, "/")
-		link, err := c.edge.Ticket(host)
+		link, err := c.edge.Ticket(host, c.user(&authpb.Token{}))
 		must.NoError(t, err)
 		_, query, _ := strings.Cut(link, "?")
 		cookie, _, _ := strings.Cut(c.answers("303", host, "/?"+query).Get("Set-Cookie"), ";")

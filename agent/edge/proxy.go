@@ -23,19 +23,31 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 	x.deadline = x.answer.started.Add(e.cfg.Wait)
 	w = &x.answer
 	defer x.end(r)
-	if !x.route.plain() && !x.admit(w, r) {
+	isPlain := x.route.plain() && !hasTicket(r)
+	if !isPlain && !x.admit(w, r) {
 		return
+	}
+	if x.visitor != nil {
+		ctx, stop := x.visitor.watch(r.Context())
+		defer stop()
+		r = r.WithContext(ctx)
 	}
 	x.answer.pending = newPending(x.route, r)
 	w, r, end := limitStalls(w, r, e.cfg.Stall)
 	defer end()
 	proxy := httputil.ReverseProxy{
-		Rewrite:    e.rewrite,
+		Rewrite: func(r *httputil.ProxyRequest) {
+			e.rewrite(r)
+			x.rewriteForLogin(r.Out)
+		},
 		Transport:  x,
 		BufferPool: x,
 		ModifyResponse: func(answer *http.Response) error {
 			// The nil value keeps net/http from guessing a type. The proxy adds the app's type if it has one.
 			w.Header()["Content-Type"] = nil
+			if x.visitor != nil {
+				answer.Header.Add("Cache-Control", "private") // A cache in front would serve it without a login.
+			}
 			switch {
 			case answer.StatusCode < http.StatusContinue:
 				return fmt.Errorf("the app has answered with status %q, which is none", answer.Status)
@@ -72,6 +84,9 @@ func (e *Edge) rewrite(r *httputil.ProxyRequest) {
 	r.Out.Host = r.In.Host
 	// ReverseProxy has removed the parameters that it cannot parse, but only the app decides what is valid.
 	r.Out.URL.RawQuery = r.In.URL.RawQuery
+	if hasTicket(r.In) {
+		r.Out.URL.RawQuery = removeTicket(r.In.URL.RawQuery)
+	}
 	path, _, _ := strings.Cut(r.In.RequestURI, "?")
 	if strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") {
 		// The app gets the path as the client has written it: "/a%2Fb|c" must not become "/a/b%7Cc".
@@ -79,6 +94,9 @@ func (e *Edge) rewrite(r *httputil.ProxyRequest) {
 	}
 	// The requests share the map, because the values of trailers arrive only after the body.
 	r.Out.Trailer = r.In.Trailer
+	if r.Out.Trailer != nil && r.Out.Body != nil {
+		r.Out.Body = trailerFilter{r.Out.Body, r.Out.Trailer}
+	}
 	removeOwnCookies(r.Out.Header)
 	client, err := netip.ParseAddrPort(r.In.RemoteAddr)
 	isTrusted := err == nil && e.trusts(client.Addr())

@@ -30,6 +30,7 @@ type route struct {
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket
 	login    bool                  // they need it at all URLs of the app, and get it from the web UI
+	except   []string              // the paths at which they need none
 	held     bool                  // an update holds the workspace, so there are no backends
 	changed  *state.WatchSet       // fires when the route may be outdated
 	port     *portTarget           // nil unless this is the route of a TCP port
@@ -112,7 +113,7 @@ func (e *Edge) findRoute(name string) *route {
 	if r.problem != nil {
 		return r
 	}
-	r.login = tx.NeedsLogin(ref)
+	r.login, r.except = tx.LoginOf(ref)
 	r.private = r.login
 	isMainRoute := !r.numbered && r.path == ""
 	if isMainRoute && len(hostname.GetPaths()) > 0 && tx.HostOf(hostname) != "" {
@@ -141,7 +142,10 @@ func (e *Edge) findRoute(name string) *route {
 		return r
 	}
 	r.log = e.log.Deployment(d.GetId())
-	r.private = r.private || (r.numbered && d.GetService().GetPrivate())
+	if r.numbered && d.GetService().GetPrivate() {
+		r.private = true
+		r.except = nil
+	}
 	port := entry.GetPort()
 	if d.GetService().IsMainPort(port) {
 		port = 0

@@ -17,6 +17,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
@@ -153,7 +154,7 @@ func TestPrivateURLsNeedATicket(t *testing.T) {
 	}
 	ticket := func(host string) string {
 		t.Helper()
-		link, err := c.edge.Ticket(host)
+		link, err := c.edge.Ticket(host, c.user(&authpb.Token{}))
 		must.NoError(t, err)
 		_, query, _ := strings.Cut(link, "?")
 		return query

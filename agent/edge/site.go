@@ -99,7 +99,10 @@ func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 		x.refuse(w, r, p)
 		return false
 	}
-	return !x.route.private || x.edge.admitPrivate(w, r, x.route)
+	if x.edge.redeemTicket(w, r, x.route) {
+		return false
+	}
+	return !x.route.private || x.admitPrivate(w, r)
 }
 
 // check returns why the site keeps a request from its app, or nil if the request may pass. It checks the networks
@@ -142,7 +145,8 @@ func (x *exchange) follow(newest *route) *problem {
 	before := x.route
 	x.route = newest
 	wasChecked := before.site.restricts() && before.app == newest.app
-	becamePrivate := newest.private && !before.private
+	lostException := x.exception != "" && !slices.Contains(newest.except, x.exception)
+	becamePrivate := newest.private && (!before.private || before.app != newest.app || lostException)
 	if becamePrivate || (newest.site.restricts() && !wasChecked) {
 		return closedMeanwhile(x.host)
 	}

@@ -98,6 +98,7 @@ const (
 	Role_ROLE_VIEWER      Role = 1 // see everything but the values of secrets
 	Role_ROLE_DEVELOPER   Role = 2 // work on projects
 	Role_ROLE_ADMIN       Role = 3 // everything
+	Role_ROLE_VISITOR     Role = 4 // only open the apps that need a login; since node version 7
 )
 
 // Enum value maps for Role.
@@ -107,12 +108,14 @@ var (
 		1: "ROLE_VIEWER",
 		2: "ROLE_DEVELOPER",
 		3: "ROLE_ADMIN",
+		4: "ROLE_VISITOR",
 	}
 	Role_value = map[string]int32{
 		"ROLE_UNSPECIFIED": 0,
 		"ROLE_VIEWER":      1,
 		"ROLE_DEVELOPER":   2,
 		"ROLE_ADMIN":       3,
+		"ROLE_VISITOR":     4,
 	}
 )
 
@@ -163,6 +166,9 @@ type Token struct {
 	// For user tokens only.
 	Role     Role     `protobuf:"varint,14,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"`
 	Projects []string `protobuf:"bytes,15,rep,name=projects,proto3" json:"projects,omitempty"` // that it is good for, sorted; empty: all
+	// issuer is set if a user who is no admin has made the token, and so has chosen its subject. It is the name that an
+	// admin or single sign-on has given that user. Since node version 7.
+	Issuer string `protobuf:"bytes,810,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// For runner tokens only: which jobs its runners get.
 	Host   string            `protobuf:"bytes,16,opt,name=host,proto3" json:"host,omitempty"`                                                                               // of its runners; until one has attached it may be empty
 	Labels map[string]string `protobuf:"bytes,17,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of its runners
@@ -314,6 +320,13 @@ func (x *Token) GetProjects() []string {
 		return x.Projects
 	}
 	return nil
+}
+
+func (x *Token) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
 }
 
 func (x *Token) GetHost() string {
@@ -900,7 +913,7 @@ var File_api_authpb_auth_proto protoreflect.FileDescriptor
 
 const file_api_authpb_auth_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\a\n" +
+	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf6\a\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x18\n" +
@@ -925,7 +938,8 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\fjoin_used_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"joinUsedAt\x12'\n" +
 	"\x04role\x18\x0e \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12\x1a\n" +
-	"\bprojects\x18\x0f \x03(\tR\bprojects\x12\x12\n" +
+	"\bprojects\x18\x0f \x03(\tR\bprojects\x12\x17\n" +
+	"\x06issuer\x18\xaa\x06 \x01(\tR\x06issuer\x12\x12\n" +
 	"\x04host\x18\x10 \x01(\tR\x04host\x128\n" +
 	"\x06labels\x18\x11 \x03(\v2 .waypoint.auth.Token.LabelsEntryR\x06labels\x12\x18\n" +
 	"\asession\x18\x12 \x01(\bR\asession\x12Z\n" +
@@ -997,24 +1011,25 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x0fTOKEN_KIND_JOIN\x10\x04\x12\x17\n" +
 	"\x13TOKEN_KIND_DATABASE\x10\x05\x12\x19\n" +
 	"\x15TOKEN_KIND_LOGIN_CODE\x10\x06\x12\x16\n" +
-	"\x12TOKEN_KIND_MACHINE\x10\a*Q\n" +
+	"\x12TOKEN_KIND_MACHINE\x10\a*c\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_VIEWER\x10\x01\x12\x12\n" +
 	"\x0eROLE_DEVELOPER\x10\x02\x12\x0e\n" +
 	"\n" +
-	"ROLE_ADMIN\x10\x032\x86\x03\n" +
+	"ROLE_ADMIN\x10\x03\x12\x10\n" +
+	"\fROLE_VISITOR\x10\x042\x86\x03\n" +
 	"\x04Auth\x12b\n" +
 	"\vCreateToken\x12!.waypoint.auth.CreateTokenRequest\x1a\".waypoint.auth.CreateTokenResponse\"\f\xea\xe0\x18\b\n" +
-	"\x02\x02\x05\x10\x02(\x01\x12`\n" +
+	"\x02\x02\x05\x10\x02(\t\x12`\n" +
 	"\n" +
 	"ListTokens\x12 .waypoint.auth.ListTokensRequest\x1a!.waypoint.auth.ListTokensResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12a\n" +
 	"\vRevokeToken\x12!.waypoint.auth.RevokeTokenRequest\x1a\".waypoint.auth.RevokeTokenResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x01\x12U\n" +
+	"\x01\x02\x10\x02(\t\x12U\n" +
 	"\x06WhoAmI\x12\x1c.waypoint.auth.WhoAmIRequest\x1a\x1d.waypoint.auth.WhoAmIResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
-	"\x02\x02\x03\x10\x02\x18\x01(\x01B\x1a\xf0\xe0\x18\x80\x02Z\x13waypoint/api/authpbb\x06proto3"
+	"\x02\x02\x03\x10\x02\x18\x01(\tB\x1a\xf0\xe0\x18\x80\x02Z\x13waypoint/api/authpbb\x06proto3"
 
 var (
 	file_api_authpb_auth_proto_rawDescOnce sync.Once

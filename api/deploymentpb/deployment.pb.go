@@ -5076,6 +5076,8 @@ type SiteStatus struct {
 	ErrorPage        bool                   `protobuf:"varint,4,opt,name=error_page,json=errorPage,proto3" json:"error_page,omitempty"`                     // the app has its own
 	MaintenancePage  bool                   `protobuf:"varint,5,opt,name=maintenance_page,json=maintenancePage,proto3" json:"maintenance_page,omitempty"`   // likewise
 	MaintenanceSince *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=maintenance_since,json=maintenanceSince,proto3" json:"maintenance_since,omitempty"` // unset: it is not in maintenance
+	Login            bool                   `protobuf:"varint,7,opt,name=login,proto3" json:"login,omitempty"`                                              // visitors must log in
+	LoginExcept      []string               `protobuf:"bytes,8,rep,name=login_except,json=loginExcept,proto3" json:"login_except,omitempty"`                // but not at these paths
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5148,6 +5150,20 @@ func (x *SiteStatus) GetMaintenancePage() bool {
 func (x *SiteStatus) GetMaintenanceSince() *timestamppb.Timestamp {
 	if x != nil {
 		return x.MaintenanceSince
+	}
+	return nil
+}
+
+func (x *SiteStatus) GetLogin() bool {
+	if x != nil {
+		return x.Login
+	}
+	return false
+}
+
+func (x *SiteStatus) GetLoginExcept() []string {
+	if x != nil {
+		return x.LoginExcept
 	}
 	return nil
 }
@@ -6462,7 +6478,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"held_since\x18\xc6\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x1a;\n" +
 	"\rUrlPortsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01J\x04\b\x06\x10\a\"\xed\x01\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01J\x04\b\x06\x10\a\"\xa6\x02\n" +
 	"\n" +
 	"SiteStatus\x12\x1a\n" +
 	"\bpassword\x18\x01 \x01(\bR\bpassword\x12\x14\n" +
@@ -6471,7 +6487,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"error_page\x18\x04 \x01(\bR\terrorPage\x12)\n" +
 	"\x10maintenance_page\x18\x05 \x01(\bR\x0fmaintenancePage\x12G\n" +
-	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xcd\x02\n" +
+	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\x12\x14\n" +
+	"\x05login\x18\a \x01(\bR\x05login\x12!\n" +
+	"\flogin_except\x18\b \x03(\tR\vloginExcept\"\xcd\x02\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1e.waypoint.deployment.AppStatusR\x04apps\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12G\n" +

@@ -14,6 +14,11 @@ func (s *SiteStatus) Access() string {
 	if s.GetMaintenanceSince() != nil {
 		parts = append(parts, "in maintenance")
 	}
+	if len(s.GetLoginExcept()) > 0 {
+		parts = append(parts, "login with exceptions")
+	} else if s.GetLogin() {
+		parts = append(parts, "login")
+	}
 	if s.GetPassword() {
 		parts = append(parts, "password")
 	}

@@ -1121,7 +1121,7 @@ type GetURLRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	DeploymentId  string                 `protobuf:"bytes,2,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // empty: the app's own URL
-	Host          string                 `protobuf:"bytes,620,opt,name=host,proto3" json:"host,omitempty"`                                   // of a preview, in place of the other fields; since release 0.4
+	Host          string                 `protobuf:"bytes,620,opt,name=host,proto3" json:"host,omitempty"`                                   // of a preview or an app with a login, in place of the other fields; since release 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1867,7 +1867,7 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\vSetSettings\x12%.waypoint.hostname.SetSettingsRequest\x1a&.waypoint.hostname.SetSettingsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12^\n" +
 	"\x06GetURL\x12 .waypoint.hostname.GetURLRequest\x1a!.waypoint.hostname.GetURLResponse\"\x0f\xea\xe0\x18\v\n" +
-	"\x01\x02\x10\x02\x18\x01 \x01(\x01\x12i\n" +
+	"\x01\x02\x10\x02\x18\x01 \x01(\t\x12i\n" +
 	"\vReserveURLs\x12%.waypoint.hostname.ReserveURLsRequest\x1a&.waypoint.hostname.ReserveURLsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04\x12r\n" +
 	"\x0eAddCertificate\x12(.waypoint.hostname.AddCertificateRequest\x1a).waypoint.hostname.AddCertificateResponse\"\v\xea\xe0\x18\a\n" +

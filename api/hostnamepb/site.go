@@ -29,7 +29,9 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 }
 
 // Restricts reports whether the rules keep anybody out.
-func (r *Rules) Restricts() bool { return r.GetHtpasswd() != "" || len(r.GetAllow()) > 0 }
+func (r *Rules) Restricts() bool {
+	return r.GetLogin() || r.GetHtpasswd() != "" || len(r.GetAllow()) > 0
+}
 
 // HasRules reports whether the project file has set anything.
 func (s *Site) HasRules() bool { return proto.Size(s.GetRules()) > 0 || len(s.GetSealedHtpasswd()) > 0 }
@@ -44,5 +46,6 @@ func (s *Site) Status() *deploymentpb.SiteStatus {
 		Password: len(s.GetSealedHtpasswd()) > 0, Allow: rules.GetAllow(), Compress: rules.GetCompress(),
 		ErrorPage: rules.GetErrorPage() != "", MaintenancePage: rules.GetMaintenancePage() != "",
 		MaintenanceSince: s.GetMaintenance().GetSince(),
+		Login:            rules.GetLogin(), LoginExcept: rules.GetLoginExcept(),
 	}
 }

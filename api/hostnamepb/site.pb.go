@@ -107,8 +107,11 @@ type Rules struct {
 	// These two say what waits for the copies of volumes. They exist since node version 6.
 	SynchronousReads       bool `protobuf:"varint,6,opt,name=synchronous_reads,json=synchronousReads,proto3" json:"synchronous_reads,omitempty"`                   // the answers to safe methods wait too
 	AsynchronousWebsockets bool `protobuf:"varint,7,opt,name=asynchronous_websockets,json=asynchronousWebsockets,proto3" json:"asynchronous_websockets,omitempty"` // what an app sends after a switch of protocols does not wait
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// These two exist since node version 7.
+	Login         bool     `protobuf:"varint,8,opt,name=login,proto3" json:"login,omitempty"`                               // visitors must log in to the cluster
+	LoginExcept   []string `protobuf:"bytes,9,rep,name=login_except,json=loginExcept,proto3" json:"login_except,omitempty"` // paths that need no login, with all below them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rules) Reset() {
@@ -188,6 +191,20 @@ func (x *Rules) GetAsynchronousWebsockets() bool {
 		return x.AsynchronousWebsockets
 	}
 	return false
+}
+
+func (x *Rules) GetLogin() bool {
+	if x != nil {
+		return x.Login
+	}
+	return false
+}
+
+func (x *Rules) GetLoginExcept() []string {
+	if x != nil {
+		return x.LoginExcept
+	}
+	return nil
 }
 
 // Maintenance says that visitors get status 503 in place of an app's answers.
@@ -444,7 +461,7 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12.\n" +
 	"\x05rules\x18\x02 \x01(\v2\x18.waypoint.hostname.RulesR\x05rules\x12'\n" +
 	"\x0fsealed_htpasswd\x18\x03 \x01(\fR\x0esealedHtpasswd\x12@\n" +
-	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xa4\x02\n" +
+	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xe3\x02\n" +
 	"\x05Rules\x12\"\n" +
 	"\bhtpasswd\x18\x01 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\bhtpasswd\x12\x1b\n" +
 	"\x05allow\x18\x02 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x05allow\x12\x1a\n" +
@@ -453,7 +470,9 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"error_page\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\terrorPage\x121\n" +
 	"\x10maintenance_page\x18\x05 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\x0fmaintenancePage\x12+\n" +
 	"\x11synchronous_reads\x18\x06 \x01(\bR\x10synchronousReads\x127\n" +
-	"\x17asynchronous_websockets\x18\a \x01(\bR\x16asynchronousWebsockets\"{\n" +
+	"\x17asynchronous_websockets\x18\a \x01(\bR\x16asynchronousWebsockets\x12\x14\n" +
+	"\x05login\x18\b \x01(\bR\x05login\x12'\n" +
+	"\flogin_except\x18\t \x03(\tB\x04\x80\xe1\x18dR\vloginExcept\"{\n" +
 	"\vMaintenance\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12:\n" +
 	"\vretry_after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -468,9 +487,11 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"\x03off\x18\x02 \x01(\bR\x03off\x12:\n" +
 	"\vretry_after\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\"\x18\n" +
-	"\x16SetMaintenanceResponse2\xe4\x01\n" +
+	"\x16SetMaintenanceResponse2\xcc\x02\n" +
 	"\vSiteService\x12a\n" +
 	"\bSetRules\x12\".waypoint.hostname.SetRulesRequest\x1a#.waypoint.hostname.SetRulesResponse\"\f\xea\xe0\x18\b\n" +
+	"\x02\x02\x06\x10\x02(\x04\x12f\n" +
+	"\rSetLoginRules\x12\".waypoint.hostname.SetRulesRequest\x1a#.waypoint.hostname.SetRulesResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12r\n" +
 	"\x0eSetMaintenance\x12(.waypoint.hostname.SetMaintenanceRequest\x1a).waypoint.hostname.SetMaintenanceResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04B\x1e\xf0\xe0\x18\x80\x02Z\x17waypoint/api/hostnamepbb\x06proto3"
@@ -513,11 +534,13 @@ var file_api_hostnamepb_site_proto_depIdxs = []int32{
 	7,  // 8: waypoint.hostname.SetMaintenanceRequest.app:type_name -> waypoint.app.Ref
 	9,  // 9: waypoint.hostname.SetMaintenanceRequest.retry_after:type_name -> google.protobuf.Duration
 	3,  // 10: waypoint.hostname.SiteService.SetRules:input_type -> waypoint.hostname.SetRulesRequest
-	5,  // 11: waypoint.hostname.SiteService.SetMaintenance:input_type -> waypoint.hostname.SetMaintenanceRequest
-	4,  // 12: waypoint.hostname.SiteService.SetRules:output_type -> waypoint.hostname.SetRulesResponse
-	6,  // 13: waypoint.hostname.SiteService.SetMaintenance:output_type -> waypoint.hostname.SetMaintenanceResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
+	3,  // 11: waypoint.hostname.SiteService.SetLoginRules:input_type -> waypoint.hostname.SetRulesRequest
+	5,  // 12: waypoint.hostname.SiteService.SetMaintenance:input_type -> waypoint.hostname.SetMaintenanceRequest
+	4,  // 13: waypoint.hostname.SiteService.SetRules:output_type -> waypoint.hostname.SetRulesResponse
+	4,  // 14: waypoint.hostname.SiteService.SetLoginRules:output_type -> waypoint.hostname.SetRulesResponse
+	6,  // 15: waypoint.hostname.SiteService.SetMaintenance:output_type -> waypoint.hostname.SetMaintenanceResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name

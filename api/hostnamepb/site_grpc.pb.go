@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	SiteService_SetRules_FullMethodName       = "/waypoint.hostname.SiteService/SetRules"
+	SiteService_SetLoginRules_FullMethodName  = "/waypoint.hostname.SiteService/SetLoginRules"
 	SiteService_SetMaintenance_FullMethodName = "/waypoint.hostname.SiteService/SetMaintenance"
 )
 
@@ -31,6 +32,9 @@ const (
 type SiteServiceClient interface {
 	// SetRules replaces the rules of an app that has a deployment.
 	SetRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*SetRulesResponse, error)
+	// SetLoginRules is SetRules for rules with a login. It is a method of its own because a server before release 0.5
+	// would ignore the new fields, and let everybody in.
+	SetLoginRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*SetRulesResponse, error)
 	// SetMaintenance begins or ends the maintenance of an app.
 	SetMaintenance(ctx context.Context, in *SetMaintenanceRequest, opts ...grpc.CallOption) (*SetMaintenanceResponse, error)
 }
@@ -47,6 +51,16 @@ func (c *siteServiceClient) SetRules(ctx context.Context, in *SetRulesRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetRulesResponse)
 	err := c.cc.Invoke(ctx, SiteService_SetRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *siteServiceClient) SetLoginRules(ctx context.Context, in *SetRulesRequest, opts ...grpc.CallOption) (*SetRulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetRulesResponse)
+	err := c.cc.Invoke(ctx, SiteService_SetLoginRules_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +85,9 @@ func (c *siteServiceClient) SetMaintenance(ctx context.Context, in *SetMaintenan
 type SiteServiceServer interface {
 	// SetRules replaces the rules of an app that has a deployment.
 	SetRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error)
+	// SetLoginRules is SetRules for rules with a login. It is a method of its own because a server before release 0.5
+	// would ignore the new fields, and let everybody in.
+	SetLoginRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error)
 	// SetMaintenance begins or ends the maintenance of an app.
 	SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceResponse, error)
 	mustEmbedUnimplementedSiteServiceServer()
@@ -85,6 +102,9 @@ type UnimplementedSiteServiceServer struct{}
 
 func (UnimplementedSiteServiceServer) SetRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRules not implemented")
+}
+func (UnimplementedSiteServiceServer) SetLoginRules(context.Context, *SetRulesRequest) (*SetRulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetLoginRules not implemented")
 }
 func (UnimplementedSiteServiceServer) SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetMaintenance not implemented")
@@ -128,6 +148,24 @@ func _SiteService_SetRules_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SiteService_SetLoginRules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetRulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).SetLoginRules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_SetLoginRules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).SetLoginRules(ctx, req.(*SetRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SiteService_SetMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetMaintenanceRequest)
 	if err := dec(in); err != nil {
@@ -156,6 +194,10 @@ var SiteService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetRules",
 			Handler:    _SiteService_SetRules_Handler,
+		},
+		{
+			MethodName: "SetLoginRules",
+			Handler:    _SiteService_SetLoginRules_Handler,
 		},
 		{
 			MethodName: "SetMaintenance",

@@ -105,6 +105,7 @@ const (
 	Right_RIGHT_RUN          Right = 6 // be a runner
 	Right_RIGHT_ATTACH       Right = 7 // be an instance of a deployment
 	Right_RIGHT_MAINTAIN     Right = 8 // look after a machine: any as an admin, or its own as a machine service
+	Right_RIGHT_VISIT        Right = 9 // log in and out, and open the apps that need a login
 )
 
 // Enum value maps for Right.
@@ -119,6 +120,7 @@ var (
 		6: "RIGHT_RUN",
 		7: "RIGHT_ATTACH",
 		8: "RIGHT_MAINTAIN",
+		9: "RIGHT_VISIT",
 	}
 	Right_value = map[string]int32{
 		"RIGHT_UNSPECIFIED":  0,
@@ -130,6 +132,7 @@ var (
 		"RIGHT_RUN":          6,
 		"RIGHT_ATTACH":       7,
 		"RIGHT_MAINTAIN":     8,
+		"RIGHT_VISIT":        9,
 	}
 )
 
@@ -376,7 +379,7 @@ const file_api_policypb_policy_proto_rawDesc = "" +
 	"\n" +
 	"CALLER_JOB\x10\x06\x12\x0f\n" +
 	"\vCALLER_NODE\x10\x05\x12\x12\n" +
-	"\x0eCALLER_MACHINE\x10\a*\xb3\x01\n" +
+	"\x0eCALLER_MACHINE\x10\a*\xc4\x01\n" +
 	"\x05Right\x12\x15\n" +
 	"\x11RIGHT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -388,7 +391,8 @@ const file_api_policypb_policy_proto_rawDesc = "" +
 	"\x10RIGHT_ADMINISTER\x10\x05\x12\r\n" +
 	"\tRIGHT_RUN\x10\x06\x12\x10\n" +
 	"\fRIGHT_ATTACH\x10\a\x12\x12\n" +
-	"\x0eRIGHT_MAINTAIN\x10\b*u\n" +
+	"\x0eRIGHT_MAINTAIN\x10\b\x12\x0f\n" +
+	"\vRIGHT_VISIT\x10\t*u\n" +
 	"\bProtocol\x12\x18\n" +
 	"\x14PROTOCOL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPROTOCOL_NONE\x10\x01\x12\x10\n" +

@@ -40,6 +40,8 @@ func TestDomainsAndGuardsAreAccountedFor(t *testing.T) {
 		{labels: site + admin + users + "~routers.b.middlewares=m", open: "guard:web:m", settings: port},
 		{labels: site + admin + users + "~routers.b.middlewares=m", take: "guard:web:m", settings: moved + port},
 		{labels: site + "~routers.a.middlewares=sso", edit: mapping{"allow": "::1"}, settings: port},
+		{labels: site + "~routers.a.middlewares=sso", edit: mapping{"login": true}, settings: port},
+		{labels: site + "~routers.a.middlewares=sso", edit: mapping{"login": false}, open: "guard:web:sso", settings: port},
 		{
 			labels: site + users + "~routers.a.middlewares=m,sso", edit: mapping{"htpasswd": []any{"Ann:" + hash}},
 			open: "guard:web:sso", settings: moved + port,

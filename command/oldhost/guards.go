@@ -37,7 +37,7 @@ func (p *planner) planGuards(service string, site *proxylabels.Site) (isChanged 
 		if hasOwn {
 			p.account(item, Left, "your own guard under %s replaces it", extension)
 		} else {
-			p.account(item, Open, "%s: set htpasswd or allow under the service's %s in %s, "+
+			p.account(item, Open, "%s: set login, htpasswd or allow under the service's %s in %s, "+
 				"or leave it to let those visitors in", obstacle, extension, composeName)
 		}
 	}
@@ -60,6 +60,13 @@ func settingFor(guard proxylabels.Guard) (key string, values []string) {
 
 // hasOwnGuard reports whether the user's files give a service a guard that the plan does not.
 func (p *planner) hasOwnGuard(service string) bool {
+	login := settingsIn(p.override, service)["login"]
+	if login == nil {
+		login = settingsIn(p.edited, service)["login"]
+	}
+	if fmt.Sprint(login) == "true" {
+		return true
+	}
 	for _, doc := range []mapping{p.edited, p.override} {
 		for _, key := range []string{"htpasswd", "allow"} {
 			own := settingsIn(doc, service)[key]

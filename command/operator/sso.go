@@ -114,7 +114,7 @@ Dex, and get a token that expires. Without flags this shows the settings, and th
 the provider. Settings without a flag stay as they are.
 
 Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or domain:DOMAIN, then "=" and
-viewer, developer or admin, then optionally ":" and projects, then optionally "@" and workspaces. The highest
+visitor, viewer, developer or admin, then optionally ":" and projects, then optionally "@" and workspaces. The highest
 role of a person counts. Changes do not affect tokens that people have: see "waypoint token revoke".`,
 		Examples: `waypoint operator sso
 			waypoint operator sso -issuer=https://id.example.com -client-id=wp -client-secret=@secret -allow=group:ops=admin

@@ -53,7 +53,7 @@ func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
 	}
 	role := access.RoleNamed(spec.role)
 	if spec.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
-		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", spec.role)
+		return nil, cli.Usagef("-role=%s: use visitor, viewer, developer or admin", spec.role)
 	}
 	if err := access.Workspaces(spec.workspaces).Check(); err != nil {
 		return nil, cli.Usagef("-workspace: %v", err)
@@ -90,8 +90,8 @@ func TokenCreateCommand() *cli.Command {
 		"`name` of the machine that a runner token is for; default: that of the first runner with the token")
 	f.Map(&spec.labels, "label",
 		"label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
-	f.String(&spec.role, "role", "", complete.PredictSet("viewer", "developer", "admin"),
-		"`role` of the user: viewer, developer or admin; default: developer")
+	f.String(&spec.role, "role", "", complete.PredictSet("visitor", "viewer", "developer", "admin"),
+		"`role` of the user: visitor, viewer, developer or admin; default: developer")
 	f.List(&spec.projects, "project", cli.CompleteProjects(f),
 		"`name` of a project that the user may work on; may be repeated; default: all that you may")
 	f.List(&spec.workspaces, "workspace", cli.CompleteWorkspaces(f),
@@ -108,7 +108,7 @@ func TokenCreateCommand() *cli.Command {
 		Synopsis: "Create a token for a user or a runner",
 		Help: `A viewer sees everything but the values of variables. A developer also deploys, configures and
 destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners,
-all tokens, and the configuration of all projects.
+all tokens, and the configuration of all projects. A visitor only opens the apps that need a login.
 
 With -workspace, the holder sees no other workspace, and cannot change what the workspaces of a project share.
 Jobs and apps still get the variables of the whole project, so keep production's secrets in its own workspace.

@@ -74,19 +74,20 @@ func (tx *Tx) GuardOf(p *previewpb.Preview) string {
 	return cmp.Or(tx.Fork(p.GetProject(), p.GetWorkspace()).GetFrom(), p.GetSettings().GetFrom(), "default")
 }
 
-// GuardSites returns the sites whose password and whose allow list apply to an app of a preview. Either may be nil.
-// They are those of the same app in the workspace of GuardOf. If the app has no URL there, they are those of the first
-// apps that have any, so that a pull request cannot show the data through a new app.
-func (tx *Tx) GuardSites(p *previewpb.Preview, app string) (password, allow *hostnamepb.Site) {
+// guardsOf returns the sites that may guard an app of a preview: that of the same app in the workspace of GuardOf. If
+// the app has no URL there, those of the other apps follow, so that a pull request cannot show the data through a new app.
+func (tx *Tx) guardsOf(p *previewpb.Preview, app string) []*hostnamepb.Site {
 	same := &apppb.Ref{Project: p.GetProject(), App: app, Workspace: tx.GuardOf(p)}
 	sites := []*hostnamepb.Site{tx.Site(same)}
 	if !slices.ContainsFunc(tx.HostnamesAndPaths(same), tx.serves) {
 		sites = append(sites, tx.Sites(p.GetProject())...)
 	}
-	for _, site := range sites {
-		if site.GetApp().GetWorkspace() != same.GetWorkspace() {
-			continue
-		}
+	return slices.DeleteFunc(sites, func(s *hostnamepb.Site) bool { return s.GetApp().GetWorkspace() != same.GetWorkspace() })
+}
+
+// GuardSites returns the sites whose password and whose allow list apply to an app of a preview. Either may be nil.
+func (tx *Tx) GuardSites(p *previewpb.Preview, app string) (password, allow *hostnamepb.Site) {
+	for _, site := range tx.guardsOf(p, app) {
 		if password == nil && len(site.GetSealedHtpasswd()) > 0 {
 			password = site
 		}

@@ -20,12 +20,6 @@ func (tx *Tx) Fork(project, workspace string) *projectpb.Fork {
 	return tx.tables.forks.get(tx, key{}.str(project).str(workspace))
 }
 
-// NeedsLogin reports whether the visitors of an app need tickets.
-func (tx *Tx) NeedsLogin(app *apppb.Ref) bool {
-	project, workspace := app.GetProject(), app.GetWorkspace()
-	return tx.Preview(project, workspace).NeedsLogin() || tx.Fork(project, workspace).IsImportTrial()
-}
-
 // Purpose says what a fork is for.
 type Purpose int
 

@@ -1,11 +1,13 @@
 package state
 
 import (
+	"cmp"
 	"encoding/hex"
 	"slices"
 	"time"
 
 	"waypoint/api/authpb"
+	"waypoint/internal/access"
 )
 
 func tokenTable() *table[*authpb.Token] {
@@ -61,6 +63,22 @@ func (tx *Tx) Token(id string) *authpb.Token {
 
 // CanLimitWorkspaces reports whether all servers enforce the workspaces of a token.
 func (tx *Tx) CanLimitWorkspaces() bool { return tx.Meta().NodeVersion >= 5 }
+
+// MaxIssuers is how far a search follows a chain of tokens that have created each other.
+const MaxIssuers = 32
+
+// IssuerOf returns the name that an admin or single sign-on has given to the holder of a token, or to the user from
+// whose token it descends. All other subjects are chosen freely.
+func (tx *Tx) IssuerOf(token *authpb.Token) string {
+	for range MaxIssuers {
+		creator := tx.Token(token.GetCreatedBy())
+		if token.GetIssuer() != "" || creator == nil || access.RoleOf(creator) == authpb.Role_ROLE_ADMIN {
+			break
+		}
+		token = creator
+	}
+	return cmp.Or(token.GetIssuer(), token.GetSubject())
+}
 
 // LoginCode returns the record of the login code with this hash, whether or not the code is valid.
 func (tx *Tx) LoginCode(hash []byte) *authpb.Token {

@@ -57,8 +57,11 @@ func OfToken(token *authpb.Token) Scope {
 	case authpb.TokenKind_TOKEN_KIND_RUNNER:
 		// Besides these rights, a runner is limited to a few methods and jobs.
 		return Scope{
-			who:    "a runner",
-			rights: []policypb.Right{policypb.Right_RIGHT_READ, policypb.Right_RIGHT_CHANGE, policypb.Right_RIGHT_RUN},
+			who: "a runner",
+			rights: []policypb.Right{
+				policypb.Right_RIGHT_VISIT, // WhoAmI needs it.
+				policypb.Right_RIGHT_READ, policypb.Right_RIGHT_CHANGE, policypb.Right_RIGHT_RUN,
+			},
 		}
 	case authpb.TokenKind_TOKEN_KIND_ENTRYPOINT:
 		return Scope{

@@ -7,25 +7,31 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/policypb"
+	"waypoint/errs"
 )
 
 // Roles lists the roles of users. Each has the rights of the one before it, and more.
 func Roles() []authpb.Role {
-	return []authpb.Role{authpb.Role_ROLE_VIEWER, authpb.Role_ROLE_DEVELOPER, authpb.Role_ROLE_ADMIN}
+	return []authpb.Role{
+		authpb.Role_ROLE_VISITOR, authpb.Role_ROLE_VIEWER, authpb.Role_ROLE_DEVELOPER, authpb.Role_ROLE_ADMIN,
+	}
 }
 
 // Rights returns the rights of a role.
 func Rights(role authpb.Role) []policypb.Right {
 	rights := []policypb.Right{
+		policypb.Right_RIGHT_VISIT,
 		policypb.Right_RIGHT_READ,
 		policypb.Right_RIGHT_READ_SECRETS, policypb.Right_RIGHT_EXEC, policypb.Right_RIGHT_CHANGE,
 		policypb.Right_RIGHT_ADMINISTER, policypb.Right_RIGHT_RUN, policypb.Right_RIGHT_MAINTAIN,
 	}
 	switch role {
-	case authpb.Role_ROLE_VIEWER:
+	case authpb.Role_ROLE_VISITOR:
 		return rights[:1]
+	case authpb.Role_ROLE_VIEWER:
+		return rights[:2]
 	case authpb.Role_ROLE_DEVELOPER:
-		return rights[:4]
+		return rights[:5]
 	case authpb.Role_ROLE_ADMIN:
 		return rights
 	}
@@ -55,9 +61,17 @@ func RoleNamed(name string) authpb.Role {
 	return authpb.Role_ROLE_UNSPECIFIED
 }
 
+// VisitorsUnsupported returns the error for the role visitor while some server does not know it.
+func VisitorsUnsupported() error {
+	return errs.New(errs.Unimplemented,
+		`the role visitor needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
+}
+
 // describe returns what a right is about.
 func describe(right policypb.Right) string {
 	switch right {
+	case policypb.Right_RIGHT_VISIT:
+		return "visiting apps"
 	case policypb.Right_RIGHT_READ:
 		return "reading"
 	case policypb.Right_RIGHT_READ_SECRETS:
@@ -123,4 +137,10 @@ func Manages(by, other *authpb.Token) bool {
 	}
 	ownOrCreated := other.GetId() == by.GetId() || other.GetCreatedBy() == by.GetId()
 	return other.GetKind() == authpb.TokenKind_TOKEN_KIND_USER && ownOrCreated
+}
+
+// LoginUnsupported returns the error for a login that some server would not ask for.
+func LoginUnsupported() error {
+	return errs.New(errs.Unimplemented, "a login for an app needs release 0.5 on all servers, "+
+		`because older ones would let everybody in: see "waypoint operator upgrade check"`)
 }

@@ -25,7 +25,7 @@ func ParseRule(text string) (*ssopb.Rule, error) {
 	role, projects, limited := strings.Cut(rights, ":")
 	rule := &ssopb.Rule{Role: access.RoleNamed(role)}
 	if rule.GetRole() == authpb.Role_ROLE_UNSPECIFIED {
-		return nil, errs.New(errs.Invalid, "the rule %q has no role: use viewer, developer or admin", text)
+		return nil, errs.New(errs.Invalid, "the rule %q has no role: use visitor, viewer, developer or admin", text)
 	}
 	if limited {
 		rule.Projects = strings.Split(projects, ",")
@@ -78,7 +78,7 @@ func checkRule(rule *ssopb.Rule) error {
 		rule.GetEmail() != "" && strings.ContainsAny(who, "*, "):
 		problem = "needs one exact address or domain, like domain:example.com"
 	case !slices.Contains(access.Roles(), rule.GetRole()):
-		problem = "has no role: use viewer, developer or admin"
+		problem = "has no role: use visitor, viewer, developer or admin"
 	case rule.GetRole() == authpb.Role_ROLE_ADMIN && len(rule.GetProjects()) > 0:
 		problem = "limits admins, who manage the whole cluster: leave the projects out, or choose another role"
 	case rule.GetRole() == authpb.Role_ROLE_ADMIN && len(rule.GetWorkspaces()) > 0:

@@ -56,6 +56,9 @@ func (s *Service) CreateToken(
 	if err != nil {
 		return nil, err
 	}
+	if row.GetRole() == authpb.Role_ROLE_VISITOR && !s.cfg.State.ReadLocal(ctx).KnowsVisitors() {
+		return nil, access.VisitorsUnsupported()
+	}
 	if len(row.GetWorkspaces()) > 0 && !s.cfg.State.ReadLocal(ctx).CanLimitWorkspaces() {
 		return nil, access.WorkspacesUnsupported()
 	}
@@ -91,6 +94,9 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 	default:
 		return nil, errs.New(errs.Invalid,
 			"the request does not say which kind of token to make: ask for a user or runner token")
+	}
+	if req.GetSession() && req.GetKind() != authpb.TokenKind_TOKEN_KIND_USER {
+		return nil, errs.New(errs.Invalid, "sessions are for users: ask for a runner token without one")
 	}
 	if req.GetSession() { // A session has its creator's subject, whatever the request says.
 		req.Subject = call.From(ctx).Subject

@@ -145,3 +145,35 @@ func TestWithoutQuorumOnlyStaleListsAreAnswered(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAVisitorMakesOnlySessionsOfItsOwn(t *testing.T) {
+	f, server, _ := start(t)
+	visitor := authpb.NewAuthClient(server.Dial(f.UserWith(authpb.Role_ROLE_VISITOR)))
+	const user, runner = authpb.TokenKind_TOKEN_KIND_USER, authpb.TokenKind_TOKEN_KIND_RUNNER
+	_, err := token.Create(t.Context(), visitor, &authpb.CreateTokenRequest{Kind: user, Subject: "boss", Role: authpb.Role_ROLE_VISITOR})
+	rpctest.WantError(t, err, errs.PermissionDenied, "makes no tokens")
+	_, err = token.Create(t.Context(), visitor, &authpb.CreateTokenRequest{Kind: runner, Session: true})
+	rpctest.WantError(t, err, errs.Invalid, "sessions are for users")
+	made, err := token.Create(t.Context(), visitor, &authpb.CreateTokenRequest{Kind: user, Session: true, Role: authpb.Role_ROLE_ADMIN})
+	if made.GetToken().GetRole() != authpb.Role_ROLE_VISITOR {
+		t.Fatal(made.GetToken(), err)
+	}
+	stored := proto.CloneOf(f.Store.Read().Token(made.GetToken().GetId()))
+	stored.Kind = runner // Release 0.4 has made such tokens.
+	rpctest.Put(f, stored)
+	_, err = authpb.NewAuthClient(server.Dial(made.GetText())).WhoAmI(t.Context(), &authpb.WhoAmIRequest{})
+	rpctest.WantError(t, err, errs.Unauthenticated, "not a user's")
+}
+
+func TestATokenRecordsWhoHasChosenItsSubject(t *testing.T) {
+	f, server, _ := start(t)
+	text := f.UserWith(authpb.Role_ROLE_VIEWER)
+	for range 2 {
+		request := &authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_USER, Subject: "boss", Role: authpb.Role_ROLE_VIEWER}
+		made, err := token.Create(t.Context(), authpb.NewAuthClient(server.Dial(text)), request)
+		if made.GetToken().GetIssuer() != "viewer" {
+			t.Fatal(made.GetToken(), err)
+		}
+		text = made.GetText()
+	}
+}

@@ -31,8 +31,8 @@ const answerTime = 2 * time.Second
 type Edge interface {
 	// ShownURL returns the URL of a host, or "" if no URL leads there from the user's machine.
 	ShownURL(host string) string
-	// Ticket returns a URL that opens a private host.
-	Ticket(host string) (string, error)
+	// Ticket returns a URL that opens a private host for the holder of a token.
+	Ticket(host, tokenID string) (string, error)
 	// DrainRequests waits until no requests are left, for at most protocol.DrainTimeout, and
 	// returns how many requests are left.
 	DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error)

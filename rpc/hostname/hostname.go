@@ -20,6 +20,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -204,7 +205,7 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		return nil, err
 	}
 	if req.GetHost() != "" {
-		return s.ticketURL(tx, req.GetHost(), "/")
+		return s.ticketURL(ctx, tx, req.GetHost(), "/")
 	}
 	if id := req.GetDeploymentId(); id != "" {
 		d := tx.Deployment(id)
@@ -213,7 +214,7 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		case host != "" && s.cfg.Edge.ShownURL(host) == "":
 			return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
 		case host != "" && (d.GetService().GetPrivate() || tx.NeedsLogin(d.GetApp())):
-			url, err := s.cfg.Edge.Ticket(host)
+			url, err := s.cfg.Edge.Ticket(host, call.From(ctx).TokenID)
 			return &hostnamepb.GetURLResponse{Url: url}, err
 		case host != "":
 			return &hostnamepb.GetURLResponse{Url: s.cfg.Edge.ShownURL(host)}, nil
@@ -224,8 +225,12 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 	if err != nil {
 		return nil, err
 	}
+	all := tx.For(access.Everything())
+	if all.NeedsLogin(ref) && all.MayVisit(all.Token(call.From(ctx).TokenID), ref) {
+		tx = all // The view of a visitor has no apps.
+	}
 	if urls := tx.URLs(ref, s.cfg.Edge.ShownURL); len(urls) > 0 {
-		return s.appURL(tx, ref, urls[0])
+		return s.appURL(ctx, tx, ref, urls[0])
 	}
 	if tx.HasHost(ref) {
 		return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)

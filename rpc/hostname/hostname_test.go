@@ -40,7 +40,7 @@ type edge struct{ requests atomic.Uint32 }
 
 func (e *edge) ShownURL(host string) string { return "http://" + host + ":9704/" }
 
-func (e *edge) Ticket(host string) (string, error) { return e.ShownURL(host) + "?ticket", nil }
+func (e *edge) Ticket(host, _ string) (string, error) { return e.ShownURL(host) + "?ticket", nil }
 
 func (e *edge) DrainRequests(context.Context, *nodepb.DrainRequest) (uint32, error) {
 	return e.requests.Load(), nil

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/htpasswd"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
@@ -45,6 +46,9 @@ func (s *Sites) SetRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (
 		return nil, errs.New(errs.Conflict, "synchronous_reads and synchronous_websockets need release 0.4 "+
 			"on all servers: see \"waypoint operator upgrade check\"")
 	}
+	if err := checkLogin(s.cfg.State.ReadLocal(ctx), req.GetRules()); err != nil {
+		return nil, err
+	}
 	set := &commandpb.RulesSet{App: ref, Fence: req.GetFence(), Rules: proto.CloneOf(req.GetRules())}
 	for i, text := range set.GetRules().GetAllow() {
 		network, err := hostnamepb.ParseNetwork(text)
@@ -67,6 +71,24 @@ func (s *Sites) SetRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (
 		return nil, err
 	}
 	return &hostnamepb.SetRulesResponse{}, nil
+}
+
+// SetLoginRules is SetRules under a name that older servers refuse.
+func (s *Sites) SetLoginRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (*hostnamepb.SetRulesResponse, error) {
+	return s.SetRules(ctx, req)
+}
+
+func checkLogin(tx *state.Tx, rules *hostnamepb.Rules) error {
+	switch {
+	case rules.GetLogin() && !tx.KnowsVisitors():
+		return access.LoginUnsupported()
+	case !rules.GetLogin() && len(rules.GetLoginExcept()) > 0:
+		return errs.New(errs.Invalid, "the rules have login_except, but no login: set both or neither")
+	}
+	if err := rules.CheckLoginExcept(); err != nil {
+		return errs.New(errs.Invalid, "login_except: %w", err)
+	}
+	return nil
 }
 
 // SetMaintenance begins or ends the maintenance of an app.

@@ -92,6 +92,8 @@ func (cred *credential) find(tx *state.Tx, now time.Time) (*holder, error) {
 	case found.caller == policypb.Caller_CALLER_UNSPECIFIED:
 		return nil, errs.New(errs.Unauthenticated,
 			"the token only lets a new node join: make a user token with \"waypoint token create\"")
+	case row.GetSession() && found.caller != policypb.Caller_CALLER_USER: // Before release 0.5, any user could make one.
+		return nil, errs.New(errs.Unauthenticated, "the token is a session, but not a user's: ask an admin for a runner token")
 	case tx.Revoked(row):
 		return nil, errs.New(errs.Unauthenticated, "the token %s has been revoked: log in with another one", cred.id)
 	case row.GetExpiresAt() != nil && !now.Before(row.GetExpiresAt().AsTime()):

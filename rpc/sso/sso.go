@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/ssopb"
 	"waypoint/errs"
@@ -154,6 +155,11 @@ func (s *Service) prepare(ctx context.Context, settings *ssopb.Settings, keepSec
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return err
+	}
+	for _, rule := range settings.GetRules() {
+		if rule.GetRole() == authpb.Role_ROLE_VISITOR && !tx.KnowsVisitors() {
+			return access.VisitorsUnsupported()
+		}
 	}
 	if sso.LimitsWorkspaces(settings) && !tx.CanLimitWorkspaces() {
 		return access.WorkspacesUnsupported()

@@ -25,6 +25,7 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 	}
 	diags := checkPage(b.ErrorPage, b.ErrorPageRange)
 	diags = append(diags, checkPage(b.MaintenancePage, b.MaintenancePageRange)...)
+	diags = append(diags, b.addLogin(rules)...)
 	if b.Htpasswd != nil {
 		rules.Htpasswd = *b.Htpasswd
 		if len(rules.Htpasswd) > hostnamepb.MaxHtpasswd {
@@ -36,6 +37,22 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 		}
 	}
 	return rules, append(diags, checkNetworks(b.Allow, b.AllowRange)...)
+}
+
+// addLogin adds the login to rules. Exceptions may stand beside "login = false", which a condition can yield.
+func (b *urlBlock) addLogin(rules *hostnamepb.Rules) hcl.Diagnostics {
+	if b.Login == nil && len(b.LoginExcept) > 0 {
+		return hcl.Diagnostics{hclfile.Invalid(b.Range, "Missing login", "With login_except, set login to true or false.")}
+	}
+	if b.Login == nil || !*b.Login {
+		return nil
+	}
+	rules.Login = true
+	rules.LoginExcept = b.LoginExcept
+	if err := rules.CheckLoginExcept(); err != nil {
+		return hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid login_except", err.Error()+".")}
+	}
+	return nil
 }
 
 // checkNetworks checks the value of an attribute "allow", which is nil if the attribute is not set.

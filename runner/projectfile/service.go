@@ -35,6 +35,11 @@ type urlBlock struct {
 	Private bool      `hcl:"private,optional"`
 	Range   hcl.Range `hcl:",def_range"`
 
+	// Login makes visitors [log in to the cluster](../guides/sites.md#a-login) first. The default is false.
+	Login *bool `hcl:"login,optional"`
+	// LoginExcept lists paths that need no login, such as `"/api/hooks"`, each with all paths below it. By default,
+	// there are none.
+	LoginExcept []string `hcl:"login_except,optional"`
 	// Htpasswd lists the users who may visit the app, with the hashes of their passwords, as in `file(".htpasswd")`.
 	// By default, visitors need no password.
 	Htpasswd      *string   `hcl:"htpasswd,optional"`

@@ -176,6 +176,7 @@ var admitted = map[string]string{
 	"waypoint.hostname.HostnameService/DeleteCertificate": "user",
 	"waypoint.hostname.HostnameService/ListCertificates":  "user",
 	"waypoint.hostname.HostnameService/Drain":             "user job",
+	"waypoint.hostname.SiteService/SetLoginRules":         "user job",
 	"waypoint.hostname.SiteService/SetRules":              "user job",
 	"waypoint.hostname.SiteService/SetMaintenance":        "user",
 

@@ -120,6 +120,7 @@ var confinements = []struct {
 	{"HostnameService/DeleteHostname", refuses, `name:"shop.example.com/api"`},
 	{"HostnameService/DeleteHostname", refuses, `name:"shop.example.com"`},
 
+	{"SiteService/SetLoginRules", refuses, `$FENCE $APP`},
 	{"SiteService/SetRules", refuses, `$FENCE $APP`},
 	{"SiteService/SetMaintenance", refuses, `$APP off:true`},
 

@@ -215,6 +215,7 @@ func manyFields() map[string]string {
 		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
 		"runner/projectfile.Options":  "a field for each way in which jobs read a project file",
 		"runner/projectfile.Project":  "a field for each kind of block, and for each finding about the file",
+		"runner/projectfile.urlBlock": "a field for each attribute of its block",
 	}
 }
 

@@ -133,13 +133,14 @@ func lifetimes() []choice {
 // roles returns the roles that the user can give to a token.
 func roles(v *view) []choice {
 	what := map[authpb.Role]string{
+		authpb.Role_ROLE_VISITOR:   "Visitor: only opens the apps that need a login",
 		authpb.Role_ROLE_VIEWER:    "Viewer: sees everything but the values of variables",
 		authpb.Role_ROLE_DEVELOPER: "Developer: also deploys, configures and destroys apps, and opens shells",
 		authpb.Role_ROLE_ADMIN:     "Admin: also manages the cluster and all tokens",
 	}
 	var list []choice
 	for _, role := range access.Roles() {
-		if role <= v.User.GetRole() {
+		if len(access.Rights(role)) <= len(access.Rights(v.User.GetRole())) {
 			list = append(list, choice{Value: access.RoleName(role), Name: what[role]})
 		}
 	}

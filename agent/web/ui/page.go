@@ -162,6 +162,9 @@ func (s *Server) view(r *http.Request) (*view, error) {
 	if v.User, err = authpb.NewAuthClient(v.conn).WhoAmI(v.ctx, &authpb.WhoAmIRequest{}); err != nil {
 		return v, err
 	}
+	if v.User.GetRole() == authpb.Role_ROLE_VISITOR && r.URL.Path != "/visit" {
+		return v, visitorError{errs.New(errs.PermissionDenied, "the role visitor only opens apps"), v}
+	}
 	// The connection belongs to a user, so unauthenticated clients must not displace it.
 	connlimit.Release(r.Context())
 	return v, nil

@@ -157,6 +157,12 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, v *view, err error
 		s.sessions.refused(w, r, err)
 		return
 	}
+	var visitor visitorError
+	if errors.As(err, &visitor) {
+		w.WriteHeader(http.StatusForbidden)
+		s.render(w, "visitor", nil, visitor.view)
+		return
+	}
 	if errs.Is(err, errs.Internal) {
 		s.cfg.Logger.Error("request failed", "path", r.URL.Path, "error", err)
 	}

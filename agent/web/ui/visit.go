@@ -10,12 +10,20 @@ import (
 	"waypoint/errs"
 )
 
-// visit sends the user to a preview, with a ticket. The query has the preview's host, and may have a path there.
+// visitorError refuses a page to a user with the role visitor.
+type visitorError struct {
+	error
+	view *view
+}
+
+func (e visitorError) Unwrap() error { return e.error }
+
+// visit sends the user to an app, with a ticket. The query has the app's host, and may have a path there.
 func (s *Server) visit(v *view, w http.ResponseWriter) error {
 	host := v.FormValue("host")
 	wanted, err := url.Parse(localPath(v.FormValue("path")))
 	if host == "" || err != nil {
-		return errs.New(errs.Invalid, "this link names no preview: open the preview from its project's page")
+		return errs.New(errs.Invalid, "this link names no app: open the app's own address")
 	}
 	answer, err := hostnamepb.NewHostnameServiceClient(v.conn).GetURL(v.ctx, &hostnamepb.GetURLRequest{Host: host})
 	if err != nil {
@@ -23,7 +31,7 @@ func (s *Server) visit(v *view, w http.ResponseWriter) error {
 	}
 	withTicket, err := url.Parse(answer.GetUrl())
 	if err != nil {
-		return fmt.Errorf("read the URL of the preview: %w", err)
+		return fmt.Errorf("read the URL of the app: %w", err)
 	}
 	query := wanted.Query()
 	maps.Copy(query, withTicket.Query())

@@ -19,9 +19,12 @@ func (s *service) setting(key string) any {
 	return settings[key]
 }
 
-func (s *service) hasGuard() bool { return s.setting("htpasswd") != nil || s.setting("allow") != nil }
+func (s *service) hasGuard() bool {
+	hasLogin := s.vars.value(fmt.Sprint(s.setting("login"))) == "true"
+	return hasLogin || s.setting("htpasswd") != nil || s.setting("allow") != nil
+}
 
-// writeGuard writes htpasswd or allow, from a text or a list. The evaluation of the block refuses an empty value.
+// writeGuard writes a setting that says who may visit. The evaluation of the block refuses an empty value.
 func (s *service) writeGuard(w *writer, key string) {
 	values, isList := s.setting(key).([]any)
 	if !isList && s.setting(key) != nil {
@@ -32,6 +35,8 @@ func (s *service) writeGuard(w *writer, key string) {
 		texts = append(texts, fmt.Sprint(value))
 	}
 	switch {
+	case key == "login":
+		w.set(key, s.scalar(s.setting(key)))
 	case key == "htpasswd":
 		w.set(key, s.vars.expression(strings.Join(texts, "\n")))
 	case len(texts) == 0:
@@ -60,6 +65,6 @@ func (s *service) checkProxyGuards(env *environment) {
 	isOnlyExposed := site.route != nil && site.route.source == exposeSource
 	for _, guard := range slices.Concat(s.labeledSite().Guards(), proxylabels.Nginx(values).Guards()) {
 		s.warnOfGuard(isOnlyExposed, "its URL admits everybody, because "+guard.Description+
-			` has no effect here: set "htpasswd" or "allow" under `+extension)
+			` has no effect here: set "login", "htpasswd" or "allow" under `+extension)
 	}
 }

@@ -40,6 +40,11 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 		{"x-waypoint: {url_port: 80, author: x}", "warning", false},
 		{"x-waypoint: {url_port: 80, allow: []}", "refused", false},
 		{"x-waypoint: {url_port: 80, htpasswd: }", "refused", false},
+		{"x-waypoint: {url_port: 80, login: }", "refused", false},
+		{"x-waypoint: {url_port: 80, login: maybe}", "refused", false},
+		{"x-waypoint: {url_port: 80, login_except: /a}", "refused", false},
+		{"x-waypoint: {url_port: 80, login: true, login_except: /}", "refused", false},
+		{"x-waypoint: {url_port: 80, login: true, login_except: /a/../b}", "refused", false},
 		{"x-waypoint: {allow: [10.0.0.1]}", "warning", false},
 		{"expose: [80], environment: [VIRTUAL_HOST=a.test, NETWORK_ACCESS=internal]", "warning", true},
 		{"ports: ['80:80'], labels: [traefik.port=80, traefik.http.routers.a.middlewares=m]", "warning", false},
@@ -52,4 +57,17 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 			t.Errorf("%s: init says %v", c.service, err)
 		}
 	}
+}
+
+func TestALoginReplacesTheGuardOfAProxy(t *testing.T) {
+	const service = "image: x, labels: [traefik.port=81, traefik.http.routers.a.middlewares=sso@file]"
+	all := files{"compose.yaml": `services:
+  web: {` + service + `, x-waypoint: {login: true, login_except: [/hooks, /.well-known]}}
+  other: {` + service + `, x-waypoint: {login: false}}
+`}
+	bothWays(t, all, nil, func(t *testing.T, p *projectfile.Project) {
+		equal(t, "URLs", entrances(p), "web url:81")
+		equal(t, "login", p.App("web").Rules.GetLogin(), true)
+		equal(t, "exceptions", strings.Join(p.App("web").Rules.GetLoginExcept(), " "), "/hooks /.well-known")
+	})
 }

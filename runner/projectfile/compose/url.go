@@ -136,7 +136,7 @@ func (s *service) follow(routes []*route) (site website) {
 		switch {
 		case r.obstacle != "":
 			s.warn("it gets no URL from "+r.source+", because "+r.obstacle+
-				`: set "url_port" to its HTTP port, and "htpasswd" or "allow", under `+extension, "labels")
+				`: set "url_port" to its HTTP port, and "login", "htpasswd" or "allow", under `+extension, "labels")
 		case s.keepsAdminPort(port):
 			s.warn(fmt.Sprintf(`port %d gets no URL from %s, because %s: "waypoint port-forward" reaches it`,
 				port, r.source, adminPortReason))
@@ -249,7 +249,7 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		case extraPortsKey, maxStartKey, urlPortKey:
 		case "loopback", "synchronous_reads", "synchronous_websockets":
 			w.set(key, s.scalar(values[key]))
-		case "htpasswd", "allow":
+		case "htpasswd", "allow", "login", "login_except":
 			if hasURL {
 				s.writeGuard(w, key)
 			} else {
@@ -258,7 +258,7 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		default:
 			// This is no refusal, because release 0.3 has ignored the extension of a service.
 			s.warnOfGuard(guardLike.MatchString(key), extension+" has no setting "+key+": use allow, extra_ports, htpasswd, "+
-				"loopback, max_start, synchronous_reads, synchronous_websockets or url_port", extension, key)
+				"login, login_except, loopback, max_start, synchronous_reads, synchronous_websockets or url_port", extension, key)
 		}
 	}
 }
