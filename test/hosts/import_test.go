@@ -72,11 +72,17 @@ services:
     image: gitea/gitea:1.25
     container_name: gitea-k8s0c4
     restart: unless-stopped
-    ports: ["3000:3000"]
+    ports: ["80:3000"] # so that it answers in place of the proxy
     env_file: [.env]
     networks: [k8s0c4]
     volumes: ["k8s0c4_data:/data"]
-    labels: [caddy_0=https://git.example.org]
+    labels:
+      - caddy_0=https://git.example.org
+      - caddy_0.encode=zstd gzip
+      - caddy_0.handle_path=/*
+      - caddy_0.handle_path.0_reverse_proxy={{upstreams 3000}}
+      - caddy_0.header=-Server
+      - caddy_0.try_files={path} /index.html /index.php
 volumes:
   k8s0c4_data: {name: k8s0c4_data}
 networks:
@@ -167,7 +173,7 @@ func moveWordPress(l *Lab) {
 func moveGitea(l *Lab) {
 	feed(l, "gitea.tar", `docker import -c 'ENV PATH=/usr/local/bin:/usr/bin' -c 'CMD ["run-gitea", "web"]' - gitea/gitea:1.25`)
 	l.Machine("d").Run("set -e\n" + oldGitea)
-	dial := viaOldProxy(l, "3000")
+	dial := viaOldProxy(l, "80")
 	l.Until(recovery, func() error {
 		_, err := get(l.t.Context(), dial.clientOf(Addr("d")), urlOf("gitea"))
 		return err
