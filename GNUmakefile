@@ -156,6 +156,10 @@ test-compose: prepare-compose ## as root: run the same files with Docker Compose
 test-previews: prepare-previews ## as root: test previews with a real Gitea (RUN=Leader: only some; OUTAGE=1h: Gitea is down so long)
 	go test -vet=off -count=1 -v -timeout=2h -parallel=2 -tags=previews -run="$${RUN:-}" ./test/previews -outage="$${OUTAGE:-1m}"
 
+.PHONY: test-frameworks
+test-frameworks: prepare-frameworks ## as root: deploy new projects of Django, Rails and others with "init" and "up" (RUN=/Rails: only some)
+	go test -vet=off -count=1 -v -timeout=1h -parallel=2 -tags=frameworks -run="$${RUN:-}" ./test/frameworks
+
 .PHONY: fail-open
 fail-open: ## show how the entrypoint handles failures of network, server and token
 	go test -count=1 -v -timeout=5m -run='^TestFailOpen' ./test/entrypoint
@@ -169,7 +173,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,pprof
+lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,frameworks,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
@@ -293,7 +297,7 @@ faults: prepare-faults ## as root, for two and a half hours: inject faults, run 
 setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
 
 # These install and build what the tests with a build tag need. The tests themselves have no network.
-.PHONY: prepare-compose prepare-current prepare-docker prepare-faults prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
+.PHONY: prepare-compose prepare-current prepare-docker prepare-faults prepare-frameworks prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
 prepare-compose: setup-compose
 	@test/compose/setup
 prepare-current: setup-current
@@ -311,6 +315,8 @@ prepare-hosts: setup-hosts
 	@test/current/setup-docker
 prepare-kernel: setup-hosts setup-kernel
 	@test/kernel/setup
+prepare-frameworks: setup-compose setup-current
+	@test/frameworks/setup
 prepare-kubernetes: setup-kubernetes build
 prepare-previews: setup-test
 	@test/previews/setup

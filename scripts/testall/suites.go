@@ -62,6 +62,7 @@ func allSuites() []*suite {
 	}
 	return []*suite{
 		tagged("compose", "-parallel=4"),
+		tagged("frameworks", "-parallel=2"),
 		tagged("kubernetes"),
 		tagged("previews", "-parallel=2"),
 		current("18"),

@@ -1,4 +1,4 @@
-# What the scripts of the targets test-current, test-machines, test-compose and test-previews have in common.
+# What the scripts of the targets test-current, test-machines, test-compose, test-frameworks and test-previews have in common.
 
 PATH+=:/usr/sbin:/sbin
 cache=${WAYPOINT_TEST_CACHE:-/var/cache/waypoint-test}
