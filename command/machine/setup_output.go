@@ -151,7 +151,8 @@ func showResult(w io.Writer, result *setup.Result) {
 			strings.Join(names, ", "), amount.Count(len(result.Nodes), "server"))
 	}
 	if result.Keyring != "" {
-		paragraph("The cluster's state cannot be restored without the root keyring. Keep a copy of that in a safe place:")
+		paragraph(`Run "waypoint backup setup" to get backups outside of the cluster, and the recovery file that opens them. ` +
+			"Only if you go without a bucket, keep a copy of this key to the cluster's state instead:")
 		fmt.Fprintf(w, "\n  %s\n", result.Keyring)
 	}
 	if !result.Reachable {

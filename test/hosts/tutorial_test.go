@@ -19,17 +19,14 @@ import (
 const (
 	// exampleNetwork is the network of the machines in the tutorial.
 	exampleNetwork = "203.0.113."
-	// moveVolume begins the last command before the power cut.
-	moveVolume = "waypoint volume move pictures -to="
 	// question ends what a command asks.
 	question = "[y/N] "
 )
 
 var (
 	// repeatable matches the commands that a reader repeats while the cluster settles.
-	repeatable     = regexp.MustCompile(`^(curl|waypoint( \w+)* (status|list|check))\b`)
-	dnsRecord      = regexp.MustCompile(`(?m)^ *(\S+\.example\.com) +(NS|A|CNAME) +(\S+)$`)
-	primaryMachine = regexp.MustCompile(`primary on (\w+)`)
+	repeatable = regexp.MustCompile(`^(curl|waypoint( \w+)* (status|list|check))\b`)
+	dnsRecord  = regexp.MustCompile(`(?m)^ *(\S+\.example\.com) +(NS|A|CNAME) +(\S+)$`)
 	// chosenByCluster matches what depends on which machine the cluster has chosen, and the machines' sizes.
 	chosenByCluster = regexp.MustCompile(
 		`\b([abc]|db-\d|(leader|server),manager)\b|203\.0\.113\.\d\b|\d+ +[\d./]+ GiB +[\d./]+ GiB`)
@@ -40,46 +37,51 @@ func TestTutorial(t *testing.T) {
 	page, err := harness.ReadGuide("tutorial.md")
 	must.NoError(t, err)
 	// The blocks that are no commands get the prompt of what the reader does with them.
-	prompts := strings.NewReplacer("```hcl\n", "```\n$ edit\n", "```dns\n", "```\n$ create\n")
+	prompts := strings.NewReplacer("```hcl\n", "```\n$ edit\n")
 	steps, err := harness.Guide(prompts.Replace(string(page))).Commands()
 	must.NoError(t, err)
 
 	w := startWorld(t)
 	must.NoError(t, os.WriteFile(filepath.Join(w.Home(), "guestbook", "photo.png"), Picture("Ada"), 0o600))
 	must.NoError(t, os.WriteFile(w.storeCA(), []byte(w.store.CA), 0o600))
-	var primary string
-	var isBack bool
-	for _, step := range steps {
-		if step.Heading == "7. Switch it on again" && !isBack {
-			w.PowerOn(primary)
-			isBack = true
-		}
-		if step.Line != moveVolume+"a" {
-			w.follow(step)
-			continue
-		}
-		primary = w.primary()
-		step.Line = moveVolume + primary
-		w.follow(step)
-		w.PowerOff(primary)
+	// The reader does these things before the first command of a section.
+	before := map[string]func(){
+		"4. Deploy a site":        func() { w.show(w.Laptop("mv", "waypoint.recovery", w.Home())) },
+		"5. Add two machines":     func() { w.records = nil },
+		"6. Switch a machine off": func() { w.PowerOff("a") },
+		"7. Switch it on again":   func() { w.PowerOn("a") },
 	}
-	if primary == "" || !isBack {
-		t.Error("the tutorial does not switch a machine off and on again")
+	for _, step := range steps {
+		if act := before[step.Heading]; act != nil {
+			act()
+			delete(before, step.Heading)
+		}
+		w.follow(step)
+	}
+	for heading := range before {
+		t.Errorf("the tutorial has no section %q", heading)
+	}
+	w.getRowsBack()
+}
+
+// getRowsBack follows the page "Get data back" after a deletion of rows.
+func (w *world) getRowsBack() {
+	const entries = "curl https://web.apps.example.com/entries"
+	const asked = "... " + question + "y\n..."
+	at := time.Now().Format(time.TimeOnly)
+	for _, step := range []*harness.Typed{
+		{Line: "waypoint backup list", Output: "ID ..."},
+		{Line: "waypoint database connect db -- -c 'DELETE FROM entries'", Output: "... DELETE ..."},
+		{Line: entries},
+		{Line: "waypoint restore -at=" + at + " db", Output: asked + "To undo this, run: waypoint restore ..."},
+		{Line: entries, Output: "1 Ada ... Grace"},
+	} {
+		w.follow(step)
 	}
 }
 
 // storeCA returns the path of the authority of the bucket's store.
 func (w *world) storeCA() string { return filepath.Join(w.Home(), "store.pem") }
-
-// primary returns the name of the machine that has the database's primary.
-func (w *world) primary() string {
-	w.t.Helper()
-	found := primaryMachine.FindStringSubmatch(w.Waypoint("database", "status"))
-	if found == nil {
-		w.t.Fatal("the database has no primary")
-	}
-	return found[1]
-}
 
 // matchesTutorial returns an error unless a command has printed what the tutorial shows.
 func matchesTutorial(step *harness.Typed, printed string) error {
@@ -93,8 +95,6 @@ func (w *world) follow(step *harness.Typed) {
 	switch {
 	case step.Line == "edit":
 		w.edit(step.Output)
-	case step.Line == "create":
-		w.createRecords(step.Output)
 	case step.Line == "cd examples/guestbook": // The laptop runs all commands in its copy of that folder.
 	case repeatable.MatchString(step.Line):
 		w.Until(3*time.Minute, func() error {
