@@ -1,5 +1,5 @@
-# Alert rules for Prometheus, for what needs somebody. docs/operations/monitoring.md describes the
-# metrics and a scrape configuration; the rules expect its job name, "waypoint".
+# Alert rules for Prometheus, for what needs somebody. "waypoint help metrics" describes the metrics, and
+# "waypoint help monitoring" a scrape configuration; the rules expect its job name, "waypoint".
 groups:
   - name: waypoint
     rules:

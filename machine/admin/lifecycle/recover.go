@@ -11,6 +11,10 @@ import (
 	"waypoint/errs"
 )
 
+// RestoreAdvice ends an error about a machine that has no server to recover.
+const RestoreAdvice = `If none is left, bring the cluster back on empty machines with its recovery file: ` +
+	`run "waypoint machine init -restore=FILE USER@HOST..." (see "waypoint help topics restore")`
+
 // RecoveryRequest says which machine is left.
 type RecoveryRequest struct {
 	Remaining string
@@ -78,7 +82,7 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 	switch {
 	case own == nil:
 		return errs.New(errs.Conflict, "%s has no server of this cluster: name the machine whose server is left. "+
-			"If none is left, restore the cluster's state as docs/operations/lost-cluster.md says", req.Remaining)
+			RestoreAdvice, req.Remaining)
 	case req.Quorum && !isUnfinished:
 		return errs.New(errs.Conflict, `the cluster has a quorum, so there is nothing to recover: `+
 			`for a machine that is gone, use "waypoint machine replace" or "waypoint machine remove"`)
@@ -90,7 +94,7 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 		if member != own && (member.Responds() || member.GetSelf()) {
 			return errs.New(errs.Conflict, "the server %s responds too: "+
 				"if it has just gone off, try again in a minute. If several servers are left, "+
-				"choose one as docs/operations/recovery.md says, and switch the others off",
+				`choose one as "waypoint help recovery" says, and switch the others off`,
 				member.GetNode().GetName())
 		}
 	}

@@ -83,7 +83,7 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 	r.request.Remaining = system.Name
 	if system.Node == nil {
 		return errs.New(errs.Conflict, "%s has no server in %s: name the machine whose server is left. "+
-			"If none is left, restore the cluster's state as docs/operations/lost-cluster.md says", destination, system.DataDir)
+			lifecycle.RestoreAdvice, destination, system.DataDir)
 	}
 	begun, err := r.host.Run(ctx, "read-file.sh", recoveryFile)
 	if err != nil {

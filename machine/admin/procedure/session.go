@@ -190,7 +190,7 @@ func (s *Session) readAll(ctx context.Context) (*lifecycle.Cluster, error) {
 	check, err := machinepb.NewMachineServiceClient(s.Cluster).Check(ctx, &machinepb.CheckRequest{})
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, `the servers are older than release 0.3: `+
-			`follow the manual steps in docs/operations/by-hand.md, or run "waypoint machine upgrade" first`)
+			`follow the manual steps in "waypoint help by-hand", or run "waypoint machine upgrade" first`)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("check the machines: %w", err)

@@ -27,15 +27,15 @@ func (p *Plan) networkNotes(s *survey, m *Machine) (notes []string) {
 	if change := p.publicChangeOf(s, m); change != nil {
 		isInUse := change.old == m.Addr || change.old == hostOf(f.data.addresses.Self.Addr)
 		note(isInUse && isPublic(change.old) && !slices.Contains(f.addrs(), change.old),
-			`The other machines still look for %s at %s. If that address is gone, follow "New addresses" in `+
-				"docs/operations/recovery.md.", m.Name, change.old)
+			`The other machines still look for %s at %s. If that address is gone, `+
+				`see "waypoint help recovery".`, m.Name, change.old)
 	}
 
 	for _, pool := range s.swarmPools() {
 		route := f.overlap(pool)
 		note(route.IsValid() && !p.MovesSwarm && !route.Overlaps(p.meshPrefix),
 			"%s uses %s, which overlaps the swarm's addresses %s, so some apps may not reach that network. "+
-				"See docs/operations/network.md.", m.Name, route, pool)
+				`See "waypoint help machines".`, m.Name, route, pool)
 	}
 	return notes
 }

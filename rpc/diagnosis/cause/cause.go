@@ -154,7 +154,7 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 		cause.Title = "Machine " + m.Name + " was short of memory, and does not answer."
 		cause.Remedy = "Wait a few minutes, and otherwise restart it. Then limit the memory of its largest app."
 	case m.Row == nil:
-		cause.Remedy = switchOn + "see docs/operations/troubleshooting.md."
+		cause.Remedy = switchOn + `see "waypoint help troubleshooting".`
 	default:
 		cause.Remedy = switchOn + fmt.Sprintf(`run "waypoint machine replace %s USER@HOST".`, m.Name)
 	}

@@ -85,7 +85,9 @@ func standsBy(m *inventory.Machine) bool { return m.Server != nil && m.Server.St
 // addRoleOutage records that the cluster cannot do without a role of a machine. The first of two machines can be drained
 // all the same: the second gets the vote and the apps, and only jobs wait.
 func (k *checker) addRoleOutage(m *inventory.Machine, f *machinepb.Finding) {
-	carriesOn := func(other *inventory.Machine) bool { return other != m && serverAvailable(other) && runnerAvailable(other) }
+	carriesOn := func(other *inventory.Machine) bool {
+		return other != m && serverAvailable(other) && runnerAvailable(other)
+	}
 	if m.Server != nil && m.Server.PassesVote && slices.ContainsFunc(k.Machines, carriesOn) {
 		f.BlocksDrain = false
 	}

@@ -51,7 +51,7 @@ func (s *scan) checkNetwork(m *inventory.Machine) {
 		Title:   "The network of machine " + m.Name + " is impaired",
 		Detail:  strings.Join(found, "; "),
 		Impact:  "Some connections of its containers fail.",
-		Remedy:  `see "When something is wrong" in docs/operations/network.md`,
+		Remedy:  `see "waypoint help machines"`,
 		Hold:    hold,
 
 		adminOnly: true,

@@ -267,7 +267,7 @@ func (s *service) mentions(host string) bool {
 }
 
 func (s *service) writeDatabase(w *writer, block *databaseBlock) {
-	notes := append([]string{`it becomes a database that starts empty: see docs/guides/compose-databases.md`},
+	notes := append([]string{`it becomes a database that starts empty: see "waypoint help compose"`},
 		block.notes...)
 	s.warn(strings.Join(notes, "; "), "image")
 	w.at = s.at()

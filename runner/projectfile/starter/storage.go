@@ -16,7 +16,7 @@ const (
 	dataDir = "/data" // where it keeps the files that would otherwise lie between the sources
 
 	volumeAdvice = "Each deployment loses such files, unless they are in a volume: " +
-		`add "data:/PATH" to the volumes in its deploy block (see docs/guides/docker.md#volumes)`
+		`add "data:/PATH" to the volumes in its deploy block (see "waypoint help volumes")`
 )
 
 var (
@@ -194,12 +194,12 @@ func (v *server) warnOfLocalData(local, target string) {
 			source += "/."
 		}
 		v.warn(`the data in %s does not go along. To bring it, run "waypoint volume cp %s %s" after the first `+
-			`"waypoint up" (see docs/guides/images.md#servers)`, local, source, target)
+			`"waypoint up" (see "waypoint help builds")`, local, source, target)
 		return fs.SkipAll
 	})
 }
 
 func (v *server) warnOfDatabaseServer(engine string) {
-	v.warn("the app uses a database server (%s), which the project does not have: add one (see docs/guides/data.md), "+
+	v.warn(`the app uses a database server (%s), which the project does not have: add one (see "waypoint help databases"), `+
 		`or name yours with "waypoint config set"`, engine)
 }

@@ -38,5 +38,5 @@ func (s Spec) checkSubpath(v usedVolume, target string) error {
 		return nil
 	}
 	return errs.New(errs.Invalid, "the subpath %q needs a volume with copies, and %s is a plain one: "+
-		"give it copies (see docs/guides/copies.md), or mount the whole volume at a directory", s.Subpaths[target], v.Name)
+		`give it copies (see "waypoint help volumes"), or mount the whole volume at a directory`, s.Subpaths[target], v.Name)
 }
