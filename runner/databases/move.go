@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/internal/pace"
 	"waypoint/runner/databases/containers"
 )
 
@@ -102,9 +104,28 @@ func (t *target) switchTo(ctx context.Context, successor *databasepb.Member) err
 		return fmt.Errorf("copy its backups: %w", err)
 	}
 	t.printf("switch over to %s", successor.GetName())
-	if err := t.exec(ctx, status, nil, database.ActionSwitchover); err != nil {
-		return fmt.Errorf("switch over: %w", err)
+	return t.switchOver(ctx, leads)
+}
+
+// switchOver lets the primary hand over until done accepts the status. A primary may refuse at first, because it learns
+// later than the servers that a new replica is ready.
+func (t *target) switchOver(ctx context.Context, done func(*databasepb.Status) bool) error {
+	const retryEvery = 5 * time.Second
+	deadline := time.Now().Add(failoverLimit)
+	for range pace.Attempts(ctx, retryEvery) {
+		status, err := t.awaitHealthy(ctx)
+		if err != nil || done(status) {
+			return err
+		}
+		err = t.demand(ctx, status, database.ActionSwitchover)
+		if err == nil {
+			_, err = t.awaitBriefly(ctx, "the replica has taken over", done)
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("switch over: %w", err)
+		}
+		t.printf("trying again: %v", err)
 	}
-	_, err = t.awaitBriefly(ctx, successor.GetName()+" is the primary", leads)
-	return err
+	return context.Cause(ctx)
 }

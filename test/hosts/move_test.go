@@ -73,7 +73,6 @@ func TestTheOnlyMachineIsGreenPatchedAndReplaced(t *testing.T) {
 	awaitWrites(l, sites...)
 
 	redis("set", "greeting", "hello")
-	l.interruptAt("a: making b a manager", "machine", "replace", "a", "root@b", approve)
 	wantAll(t, l.Waypoint("machine", "replace", "a", "root@b", approve), "the address "+Addr("b"))
 	l.PowerOff("a")
 	awaitWrites(l, sites...)

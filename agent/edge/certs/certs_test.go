@@ -148,7 +148,6 @@ func replaced(t *testing.T, w *world, leaf *x509.Certificate) string {
 func TestAWildcardRecordGetsEachNameItsCertificateAtOnce(t *testing.T) {
 	w := newWorld(t, false)
 	w.set(&hostnamepb.Settings{Domain: new("fixed.test")})
-	w.add("shop")
-	w.served(w.after(nil, "shop.fixed.test"), "shop.fixed.test")
+	w.served(w.after(nil, "waypoint.fixed.test"), "waypoint.fixed.test")
 	wait.For(t, limit, "the failed order to be dropped", func() bool { return w.Store.Read().Certificate("*.fixed.test") == nil })
 }

@@ -175,7 +175,8 @@ func (c client) knowsEligibleReplica(ctx context.Context) bool {
 	replicas, _ := redigo.Values(answers[0], nil)
 	for _, replica := range replicas {
 		fields, _ := redigo.StringMap(replica, nil)
-		if fields["slave-priority"] == eligiblePriority {
+		// A member that Sentinel has never reached has the default priority, but further flags.
+		if fields["slave-priority"] == eligiblePriority && fields["flags"] == "slave" {
 			return true
 		}
 	}
