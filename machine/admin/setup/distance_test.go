@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -25,5 +26,17 @@ func TestOnlyDistantServersChangeTheProfile(t *testing.T) {
 		wantEqual(t, configOf(t, p.serverConfigOf(p.Machines[0])).values["profile"], tt.profile)
 		wantEqual(t, len(p.lackingProfile(s)), tt.restarts)
 		wantText(t, fmt.Sprint(p.Notes), tt.note)
+	}
+}
+
+func TestASuccessorAdmitsItsPredecessorWhileThatRuns(t *testing.T) {
+	for _, isUp := range []bool{true, false} {
+		s := adding(t, "a", "b")
+		p := planOf(t, s)
+		s.wishes.Replaces = "a"
+		old := s.cluster.machines[0]
+		old.Up = isUp
+		isForOld := func(r rule) bool { return r.from.String() == old.GetMachine().GetAddr() }
+		wantEqual(t, slices.ContainsFunc(p.firewallRules(s, p.Machines[0]), isForOld), isUp)
 	}
 }

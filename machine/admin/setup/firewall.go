@@ -32,7 +32,7 @@ func (p *Plan) firewallRules(s *survey, m *Machine) (rules []rule) {
 	for _, other := range p.Machines {
 		sources = append(sources, other.Addr)
 	}
-	for _, other := range s.others() {
+	for _, other := range slices.Concat(s.others(), s.leaving()) {
 		sources = append(sources, parseAddr(other.GetMachine().GetAddr()))
 	}
 	sources = filter(sources, func(addr netip.Addr) bool { return addr.IsValid() && addr != m.Addr })
@@ -127,6 +127,13 @@ func (n networkSteps) openFirewalls(ctx context.Context) error {
 	var failures []error
 	for _, problem := range append(s.probePorts(ctx), checkNetwork(s.survey, s.Plan, true)...) {
 		failures = append(failures, errs.New(errs.Unavailable, "%s: %s", problem.Machine, problem.Text))
+	}
+	if s.Plan.RoundTripMillis == 0 {
+		shown := len(s.Plan.Notes)
+		s.Plan.chooseProfile(s.survey)
+		for _, note := range s.Plan.Notes[shown:] {
+			s.options.Progress("", note)
+		}
 	}
 	return errors.Join(failures...)
 }
