@@ -42,7 +42,7 @@ type postgresShop struct {
 
 func newPostgresShop(t *testing.T, c *harness.Cluster) *postgresShop {
 	t.Helper()
-	guide, err := harness.ReadGuide("guides/data.md")
+	guide, err := harness.ReadGuide("reference/other-storage.md")
 	must.NoError(t, err)
 	s := &postgresShop{&database{t, c, filepath.Join(c.Dir, "shop")}, guide}
 	must.NoError(t, os.Mkdir(s.folder, 0o700))

@@ -139,7 +139,7 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	g.showsConfirmed(ctx, "Restored the configuration", "operator", "snapshot", "restore", "waypoint.snapshot")
 
 	g.lose(node)
-	must.NoError(t, newGuided(t, "operations/lost-cluster.md", g.Cluster).compare(ctx, 1, "project", "list"))
+	must.NoError(t, newGuided(t, "guides/restore.md", g.Cluster).compare(ctx, 1, "project", "list"))
 	must.NoError(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
 	g.stillKnows(ctx, "GREETING")
 	reconnects(t, g.Cluster, ctx)

@@ -149,7 +149,7 @@ func TestPostgresReturnsWithoutItsPrimary(t *testing.T) {
 
 // showsStatus returns an error unless the guide has the first line of the status, with any machine as the primary's.
 func showsStatus(ctx context.Context, s *machines.Swarm) error {
-	guide, err := harness.ReadGuide("guides/data.md")
+	guide, err := harness.ReadGuide("guides/databases.md")
 	if err != nil {
 		return err
 	}
