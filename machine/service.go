@@ -5,6 +5,16 @@
 //
 // The service takes no orders but the answers to its own calls, and the fixed steps of checkpoints and trials. It must
 // not know how the cluster decides what it wants.
+//
+// The service keeps its WireGuard key and the last configuration in /var/lib/waypoint-machine. At boot it applies
+// that configuration before Docker starts, so the mesh and the swarm return without any server. Docker waits for the
+// service for at most 30 seconds, and also starts if the service fails.
+//
+// The network stays as it is while no server answers, and after the machine's token was revoked. When the service
+// stops, the rules, the mesh's interface and the mounted store stay too, so apps keep running. Answers that wait for
+// a copy are held until the service is back.
+//
+// The unit must have no mount namespace, as PrivateTmp= would give it, because Docker could not see the volumes.
 package machine
 
 import (

@@ -1,6 +1,9 @@
 // Package pki is the cluster's certificate authority and its TLS: issuing node
 // certificates, verifying them on both sides of a connection, and the one port
 // that gRPC and Raft share. It must not know membership, Raft or gossip.
+//
+// Clients pin the authority, and check a server's name instead of its address, so addresses can change. Servers
+// ignore whether each other's certificates have expired, so that a wrong clock cannot split the cluster.
 package pki
 
 import (

@@ -12,6 +12,12 @@
 //
 // Unfinished work has a name that begins with a dot, and Open removes it. The working copy of a volume that receives
 // snapshots is such work too.
+//
+// A store's file shrinks about a minute after it has become a quarter, and at least 1 GiB, larger than its volumes
+// need with their spare room, which is 1.5 to 4.5 GiB beyond the chunks that btrfs has allocated. Apps keep running,
+// and a power cut does no harm. If the file has to grow again within 25 hours, as for a nightly export, it then waits
+// until the room has been unused for that long, or for an hour if the disk is nearly full. Before Linux 6.1, no data
+// is moved for this, so the file loses only its unused end.
 package btrfs
 
 import (

@@ -7,6 +7,10 @@
 // address leads to several machines. A kernel also answers for an app that is slow or paused.
 //
 // The package must not know machines, the cluster or Docker.
+//
+// A failure of the network can end connections if it lasts for more than 12 seconds. Turning on keepalives takes a
+// duplicate of the app's socket, and so does an abort without CONFIG_INET_DIAG_DESTROY. That needs Linux 5.6,
+// CAP_SYS_PTRACE, and a kernel.yama.ptrace_scope below 3.
 package deadconn
 
 import (

@@ -3,6 +3,9 @@
 //
 // Containers are paused because a swarm replaces a task that has stopped, and keeps the stopped task's files. The
 // package must not know the cluster, or volumes with copies.
+//
+// The package measures, and sets no quota. It does not see mounted directories of the machine, or deleted files that
+// are still open. With millions of files, a fast writer can fill the disk before a measurement ends.
 package disk
 
 import (

@@ -4,6 +4,15 @@
 // two.
 //
 // The package must not know where its rules come from.
+//
+// Without the mesh, the rules go by the address that a packet claims to come from. They do not stop somebody who can
+// forge that address, and the traffic stays clear text.
+//
+// After the takeover of a volume, the other machines also drop 4789/udp from and to the former writer, until it has
+// reported that the volume's apps have stopped. So no app keeps talking to an old database. Meanwhile none of that
+// machine's containers reaches those of the other machines. While the cluster has no contact with that machine, their
+// connections to its port 7946 also fail at once, because Docker would wait 10 seconds for them before it starts the
+// volume's apps.
 package firewall
 
 import (

@@ -5,6 +5,10 @@
 // after a power cut (https://github.com/moby/moby/issues/37087).
 //
 // The package must not know the cluster, nor why a container is confined.
+//
+// The steps of different builds cannot be told apart, so all that start while a confined job builds are confined. The
+// engine itself downloads for ADD and FROM, so link-local addresses are closed to it meanwhile. Before Linux 5.13, or
+// without cgroups version 2, they are then closed to all processes of root.
 package guard
 
 import (

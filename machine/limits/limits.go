@@ -2,6 +2,10 @@
 // for containers and builds, has Docker start containers there, and runs the monitor of package pressure.
 //
 // It never restarts Docker, and must not know the cluster or single containers.
+//
+// Until Docker has restarted with the slice, the package measures the containers, and keeps the results in
+// limits.json. The limit leaves room for that much, and for the largest such container of any other machine. A
+// cgroup-parent that an admin has set stays, and that machine gets no reserve.
 package limits
 
 import (

@@ -2,6 +2,12 @@
 // WireGuard, or runs wireguard-go in this process if the kernel has none. It needs Linux and CAP_NET_ADMIN.
 //
 // The package must not know where its configuration comes from, nor what uses the interface.
+//
+// The MTU is 80 bytes less than that of the link to the other machines, and at most 1420. With wireguard-go, the
+// traffic between containers pauses while this process restarts, but connections stay open.
+//
+// The servers' own traffic stays outside of the mesh. Raft and the API have TLS, and must work while the mesh is
+// down. Containers also reach the servers outside of the mesh, and cannot reach the mesh's addresses.
 package mesh
 
 import (

@@ -3,6 +3,9 @@
 // reaches a command.
 //
 // It must not know how the cluster decides which machine is next.
+//
+// An update of Docker, containerd or runc can stop all containers, and unattended-upgrades would install it on all
+// machines within the same hour. So a pin hides these updates outside of a round, and needrestart leaves them alone.
 package packages
 
 import (

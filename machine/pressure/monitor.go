@@ -4,6 +4,15 @@
 // container, and records who has used too much memory, processes or CPU.
 //
 // It must not know the cluster, or how containers get into their slice.
+//
+// With a margin of 4% of the memory, between 64 and 512 MiB, the monitor kills in these cases:
+//
+//   - A container is growing, and less than the margin is left below the limit, or less than half of it on the
+//     machine. Free swap counts as left.
+//   - Programs have waited for memory for half of the last three seconds, and less than three margins are left.
+//
+// It picks the container that has grown most in the last minute. Older growth counts a quarter, and size a sixteenth.
+// Among similar containers, the class decides. A program outside of containers is left to the kernel.
 package pressure
 
 import (

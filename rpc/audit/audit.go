@@ -1,5 +1,5 @@
 // Package audit records who has changed what, who has read secrets, and who has run commands in
-// instances: a line of JSON for each object that a call is about. docs/operations/audit.md describes the
+// instances: a line of JSON for each object that a call is about. docs/operations/access.md describes the
 // lines. The package must not know services, and never records the value of a secret.
 package audit
 

@@ -36,7 +36,7 @@ import (
 )
 
 // document is the page that shows people who may call what.
-const document = "../../docs/operations/access.md"
+const document = "../../docs/reference/rights.md"
 
 var update = flag.Bool("update", false, "write the table in "+document+" instead of checking it")
 

@@ -3,6 +3,14 @@
 // moves the services whose volumes have been restored on a worker.
 //
 // It must not know how the jobs that call it are queued, nor how apps are deployed.
+//
+// The runners choose the managers. The swarm gets as many managers as the cluster has servers, rounded down to an odd
+// number. For example, a cluster with three servers has one manager until the third machine has joined the swarm, and
+// three managers from then on. When a manager has been down for 10 minutes, the runners make a worker a manager in
+// its place.
+//
+// Until its Docker restarts, a worker can become a manager only with the help of the manager through which it has
+// joined.
 package swarm
 
 import (

@@ -140,7 +140,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	recordDatabase(g, g.dial(0, g.Token).Conn(), "blog")
 	g.recordCopies("news")
 	g.reportUsage(1)
-	document, err := os.ReadFile("../../docs/operations/monitoring.md")
+	document, err := os.ReadFile("../../docs/reference/metrics.md")
 	g.check(err)
 	var documented []string
 	for line := range strings.Lines(string(document)) {
@@ -163,7 +163,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 			rows = append(rows, exposed[name])
 		}
 		if !slices.Equal(rows, documented) {
-			return fmt.Errorf("docs/operations/monitoring.md must have these rows:\n%s", strings.Join(rows, "\n"))
+			return fmt.Errorf("docs/reference/metrics.md must have these rows:\n%s", strings.Join(rows, "\n"))
 		}
 		return nil
 	})

@@ -35,10 +35,10 @@ import (
 	"waypoint/test/must"
 )
 
-// documented returns who may call each method according to docs/operations/access.md, by "Service/Method".
+// documented returns who may call each method according to docs/reference/rights.md, by "Service/Method".
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/operations/access.md")
+	page, err := os.ReadFile("../../docs/reference/rights.md")
 	must.NoError(t, err)
 	_, table, _ := strings.Cut(string(page), "<!-- generated: rights -->")
 	table, _, _ = strings.Cut(table, "<!-- end -->")
@@ -79,7 +79,7 @@ func TestRoles(t *testing.T) {
 		for _, m := range ownMethods(t, g) {
 			callers := table[string(m.Parent().Name())+"/"+string(m.Name())]
 			if callers == nil {
-				t.Errorf("docs/operations/access.md does not mention %s", m.FullName())
+				t.Errorf("docs/reference/rights.md does not mention %s", m.FullName())
 			}
 			want := slices.Contains(callers, c.kind) || slices.Contains(callers, "everybody")
 			if got, err := c.getsIn(g, m); got != want {

@@ -120,7 +120,7 @@ func (g *guided) stillKnows(ctx context.Context, name string) {
 // TestClusterIsRestoredFromASnapshot deletes a project by mistake, and then loses all nodes.
 func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "operations/snapshots.md", startCluster(t, 1))
+	g := newGuided(t, "operations/by-hand.md", startCluster(t, 1))
 	startSleeper(t, g.Cluster, ctx)
 	each := func(commands ...string) {
 		t.Helper()

@@ -37,10 +37,10 @@ func (w *testbed) jumpUntilHeld(ctx context.Context, off time.Duration) error {
 	})
 }
 
-// TestClocksAsDocumented runs what docs/operations/clocks.md says about clocks: a server that was off for
+// TestClocksAsDocumented runs what docs/operations/by-hand.md says about clocks: a server that was off for
 // months, clocks that jump ahead, and a clock in 1970.
 func TestClocksAsDocumented(t *testing.T) {
-	guide, err := harness.ReadGuide("operations/clocks.md")
+	guide, err := harness.ReadGuide("operations/by-hand.md")
 	must.NoError(t, err)
 	w := &testbed{dir: t.TempDir()}
 	w.cluster = harness.New(binDir, w.dir)

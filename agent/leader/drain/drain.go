@@ -3,6 +3,16 @@
 // commands. Nothing is kept between rounds, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how a job moves instances or a database its primary.
+//
+// A drain first waits for the jobs that change data on the machine. Members and proxies of databases stop last, so
+// that apps can use them to the end. A drain never gives up, but a forced one stops what is left after 2 minutes.
+//
+// A machine has resumed when its server, runner, members and copies have caught up, and it has its share of the
+// instances. Primaries and the writers of volumes do not move back.
+//
+// A machine that is new, or back after a power loss, gets its share, 30 s after its runner has connected. This
+// happens once in each boot, and the leader gives up after four failed jobs. Databases that lack a member then get
+// one on the machine.
 package drain
 
 import (

@@ -4,6 +4,19 @@
 // wait for the Git hosts of projects.
 //
 // It must not decide what is a problem, nor know how commands reach the cluster, nor the formats of services.
+//
+// Delivery follows these rules:
+//
+//   - Events that happen within 10 seconds are sent in one message.
+//   - A target gets up to 5 messages in quick succession. After these 5 messages, it gets one message every 5
+//     minutes, with all events since the previous message.
+//   - The end of a problem is reported once the problem has been gone for 30 seconds. If the problem keeps coming
+//     back, that wait grows to at most an hour.
+//   - If a message cannot be delivered, it is sent again, at intervals that grow from 10 seconds to 15 minutes. Up to
+//     100 events wait for the target meanwhile.
+//   - If a target rejects the content of a message, that message is dropped after 5 attempts.
+//   - A target has 2 minutes to answer, or 20 seconds for a test message. If the target takes a message but does not
+//     answer, the message may have arrived, so it is sent at most 3 times.
 package notify
 
 import (

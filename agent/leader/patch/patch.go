@@ -3,6 +3,10 @@
 // A round of reboots takes the same steps, but installs nothing.
 //
 // It must not know how a machine is drained, nor how it installs updates.
+//
+// A machine is drained, installs its updates, passes a trial, reboots and resumes, and then all machines pass the
+// trial. It installs nothing until its apps have been ready elsewhere for 10 s, because they may fail on a patched
+// machine. The leader's machine comes last. At the end, the writers of volumes are spread again.
 package patch
 
 import (

@@ -1,5 +1,5 @@
 // Package metrics serves a node's metrics to Prometheus. Nearly all values are read from the parts of the node during a
-// scrape, so that they cost nothing between scrapes. docs/operations/monitoring.md has the table of all metrics. The
+// scrape, so that they cost nothing between scrapes. docs/reference/metrics.md has the table of all metrics. The
 // package must not change anything.
 package metrics
 

@@ -52,7 +52,7 @@ func ConfigOfTheManual(t *testing.T) string {
 		}
 	}
 	values := configOf(t, text).values
-	for _, name := range []string{"archive_command", "log_history_size", "log_drain_syslog", "retry_join"} {
+	for _, name := range []string{"log_history_size", "log_drain_syslog", "retry_join"} {
 		if values[name] == "" {
 			t.Errorf("the test has not found the block with %s", name)
 		}
@@ -61,7 +61,7 @@ func ConfigOfTheManual(t *testing.T) string {
 }
 
 func TestManualSaysWhatInitWrites(t *testing.T) {
-	page, err := os.ReadFile(manual + "operations/operating.md")
+	page, err := os.ReadFile(manual + "operations/by-hand.md")
 	must.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "## What is set already")
 	section, _, _ = strings.Cut(section, "\n## ")

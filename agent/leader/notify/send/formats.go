@@ -106,7 +106,7 @@ func teamsMessage(title, body string) object {
 	return object{"type": "message", "attachments": []object{attachment}}
 }
 
-// webhookMessage is described in docs/operations/notifications.md.
+// webhookMessage is described in docs/reference/problems.md.
 func (s Sender) webhookMessage(m *notifypb.Message) object {
 	var events []object
 	for _, e := range m.GetEvents() {
