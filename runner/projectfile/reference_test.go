@@ -226,7 +226,7 @@ var example = regexp.MustCompile("(?s)```hcl\n(.*?)```")
 func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 	var src []byte
 	pages := []string{
-		"reference/project-file", "guides/deploying", "guides/configuration", "guides/images", "guides/docker",
+		"reference/project-file", "guides/deploying", "guides/configuration", "guides/builds",
 		"reference/other-storage", "guides/databases", "guides/volumes", "guides/kubernetes", "guides/sites",
 	}
 	for _, name := range pages {
