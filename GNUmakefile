@@ -201,6 +201,7 @@ generate: ## update generated code and documents
 	go test -count=1 ./version -update
 	go test -count=1 ./runner/projectfile -run=Reference -update
 	go test -count=1 ./rpc/policy -run=Document -update
+	go test -count=1 ./test/cluster -run=MetricsAreDocumented -update
 
 # Fails if "make generate" would change the code in api.
 .PHONY: generated

@@ -56,10 +56,9 @@ type databaseBlock struct {
 	Backup   *databaseBackupBlock `hcl:"backup,block"`
 }
 
-// databaseBackupBlock says where and how often a database is backed up. A database without the block is backed up
-// with the defaults. Without `to`, the backups stay on the machines of the database's own members, and go to no other
-// machine. **A database with one member then has its data and its backups on the same machine, and loses both with
-// that machine.** See [backups of databases](../guides/data.md#where-backups-go).
+// databaseBackupBlock changes how a database is backed up. You rarely need it, because databases go to the
+// [cluster's bucket](../operations/backups.md) by themselves. **Without any bucket, the backups stay on the machines of
+// the database's members, and are lost with them.**
 type databaseBackupBlock struct {
 	Store storeBlock `hcl:",remain"`
 	Range hcl.Range  `hcl:",def_range"`

@@ -227,7 +227,7 @@ func TestExamplesOfTheReferenceAreValid(t *testing.T) {
 	var src []byte
 	pages := []string{
 		"reference/project-file", "guides/deploying", "guides/configuration", "guides/builds",
-		"reference/other-storage", "guides/databases", "guides/volumes", "guides/kubernetes", "guides/sites",
+		"reference/other-storage", "guides/databases", "guides/volumes", "reference/kubernetes", "guides/sites",
 	}
 	for _, name := range pages {
 		page, err := os.ReadFile("../../docs/" + name + ".md")

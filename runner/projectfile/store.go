@@ -27,8 +27,8 @@ const (
 // storeBlock has the attributes that the backup blocks of volumes and databases share. Both include it as their
 // remain field.
 type storeBlock struct {
-	// To is a folder in a bucket of an S3-compatible store, written as `"s3://BUCKET/PATH"`. By default, the backups
-	// stay on machines of the cluster, as described above.
+	// To is a folder in a bucket of an S3-compatible store, written as `"s3://BUCKET/PATH"`. It takes the data
+	// [out of the cluster's bucket](other-storage.md#a-bucket-of-its-own), which is the default.
 	To      string    `hcl:"to,optional"`
 	ToRange hcl.Range `hcl:"to,attr_value_range"`
 	// Every is the duration between two backups, at least a minute, such as `"1h"`. The default is `"1d"`.

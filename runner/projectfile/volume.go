@@ -111,9 +111,9 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 	return nil
 }
 
-// volumeBackupBlock backs up one of the app's volumes at regular intervals, with restic. An app has one such block for
-// each volume that is backed up. Without `to`, the backups go to up to two other machines of the cluster that run
-// `waypoint runner agent`. See [backups of volumes](../operations/backups.md#a-volumes-own-backups).
+// volumeBackupBlock changes how one of the app's volumes is backed up. You rarely need it, because volumes go to the
+// [cluster's bucket](../operations/backups.md) by themselves. Without any bucket, the block keeps backups on up to two
+// other machines.
 type volumeBackupBlock struct {
 	// Volume is the name of the volume, as in `volumes` of the deploy stage. For a directory of the project or a `VOLUME`
 	// of the image, it is the name that `waypoint volume list` shows, such as `"dir-uploads"`.

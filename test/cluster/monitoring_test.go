@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -129,6 +131,14 @@ func TestMetricsAreForUsers(t *testing.T) {
 	}
 }
 
+const metricsDocument = "../../docs/reference/metrics.md"
+
+var (
+	updateMetrics   = flag.Bool("update", false, "write the table in "+metricsDocument+" instead of checking it")
+	metricRows      = regexp.MustCompile("(?m)(^\\| `waypoint_.*\n)+")
+	errOtherMetrics = errors.New(metricsDocument + " is out of date: run `make generate`")
+)
+
 func TestMetricsAreDocumented(t *testing.T) {
 	t.Parallel()
 	g := startConfigured(t, 3, agent.Config{SnapshotAfter: 1, SnapshotEvery: time.Second, HTTP: agent.HTTPConfig{OpenMetrics: true},
@@ -140,14 +150,13 @@ func TestMetricsAreDocumented(t *testing.T) {
 	recordDatabase(g, g.dial(0, g.Token).Conn(), "blog")
 	g.recordCopies("news")
 	g.reportUsage(1)
-	document, err := os.ReadFile("../../docs/reference/metrics.md")
+	page, err := os.ReadFile(metricsDocument)
 	g.check(err)
-	var documented []string
-	for line := range strings.Lines(string(document)) {
-		if strings.HasPrefix(line, "| `waypoint_") {
-			documented = append(documented, strings.TrimSpace(line))
-		}
+	documented := metricRows.FindString(string(page))
+	if documented == "" {
+		t.Fatalf("%s has no table of metrics", metricsDocument)
 	}
+	var table string
 	// Some metrics have values only after a while, such as those about snapshots.
 	err = harness.Until(t.Context(), time.Minute, func() error {
 		exposed := map[string]string{}
@@ -158,17 +167,20 @@ func TestMetricsAreDocumented(t *testing.T) {
 			}
 			addRows(exposed, text)
 		}
-		rows := make([]string, 0, len(exposed))
+		table = ""
 		for _, name := range slices.Sorted(maps.Keys(exposed)) {
-			rows = append(rows, exposed[name])
+			table += exposed[name] + "\n"
 		}
-		if !slices.Equal(rows, documented) {
-			return fmt.Errorf("docs/reference/metrics.md must have these rows:\n%s", strings.Join(rows, "\n"))
+		if table != documented {
+			return errOtherMetrics
 		}
 		return nil
 	})
+	if *updateMetrics && errors.Is(err, errOtherMetrics) {
+		err = os.WriteFile(metricsDocument, []byte(strings.Replace(string(page), documented, table, 1)), 0o644)
+	}
 	if err != nil {
-		t.Error(err)
+		t.Errorf("%v\nThe nodes have these metrics:\n%s", err, table)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 func TestDocumentedGoProgramListsApps(t *testing.T) {
 	t.Parallel()
-	page, err := harness.ReadGuide("reference/go-packages.md")
+	page, err := harness.ReadGuide("reference/scripting.md")
 	must.NoError(t, err)
 	_, source, _ := strings.Cut(string(page), "```go\n")
 	source, _, _ = strings.Cut(source, "```")

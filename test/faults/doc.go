@@ -3,5 +3,5 @@
 // a seeded choice of faults, two at a time as well, and workloads whose histories
 // are verified (test/faults/check, test/faults/load). A short run belongs to
 // "make test"; the long ones have the build tag "faults", and "make faults" runs
-// them. docs/contributing/reliability.md describes them for users.
+// them. docs/contributing/tests.md describes them for users.
 package faults

@@ -128,7 +128,7 @@ func visitUntil(ctx context.Context, want string) error {
 	}
 }
 
-// allowDeployer gives that user the rights which docs/guides/kubernetes.md names.
+// allowDeployer gives that user the rights which docs/reference/kubernetes.md names.
 func allowDeployer(t *testing.T, c *testCluster) {
 	t.Helper()
 	const group = "rbac.authorization.k8s.io"

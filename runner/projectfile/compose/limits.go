@@ -18,7 +18,7 @@ import (
 
 // The time that the library takes grows faster than the files: it copies what aliases, "extends" and "include" refer
 // to, and compares the keys of a mapping with each other. These limits are checked before it does such work.
-// docs/reference/limits.md states them.
+// docs/reference/limits.md states the main ones.
 const (
 	maxServices = 256       // as many apps as one call can register
 	maxDisabled = 512       // services whose profiles are not selected; their networks are compared with all others

@@ -6,7 +6,7 @@
 // A call has succeeded, was rejected by its condition, was definitely not applied, or is
 // unknown. The model of a register includes its version, so a lost or repeated write shows even
 // if nobody reads it. The workload replaces a register after 250 operations or an unknown
-// result, which keeps the search short. docs/contributing/reliability.md lists what each checker cannot see.
+// result, which keeps the search short. docs/contributing/tests.md lists what each checker cannot see.
 package check
 
 import (
