@@ -26,7 +26,7 @@ type rootBlock struct {
 	// DisableEntrypoint runs all apps without the entrypoint, unless an app sets the attribute itself.
 	// The default is false.
 	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
-	// Parallel builds the apps side by side, and [starts them together](../guides/tasks.md#the-order-of-apps) unless
+	// Parallel builds the apps side by side, and starts them together unless
 	// `depends_on` says otherwise. The default is false: one app is built and started after the other.
 	Parallel boolExpr `hcl:"parallel,optional"`
 	// Atomic makes each `up` an [atomic update](../guides/updates.md), also one from Git or the web UI. It does not apply
@@ -76,7 +76,7 @@ type variableBlock struct {
 	EnvFile string `hcl:"env_file,optional"`
 	// Generate makes a value once for each workspace, which the cluster then keeps. The kinds of values are
 	// `"password"`, `"password_symbols"`, `"user"`, `"hex"`, `"base64"`, `"uuid"`, `"port"`, `"timestamp"` and `"jwt"`.
-	// See [generated secrets](../guides/secrets.md#generate-a-secret). By default, nothing is generated.
+	// See [generated secrets](../guides/configuration.md#generate-a-secret). By default, nothing is generated.
 	Generate string `hcl:"generate,optional"`
 	// Length is the number of characters of a generated value, or the number of random bytes for `"base64"`. It is at
 	// most 4096. The default is 16 for `"user"`, 64 for `"hex"`, and otherwise 32.
@@ -87,10 +87,11 @@ type variableBlock struct {
 	// is valid for 100 years.
 	Claims *hcl.Attribute `hcl:"claims,optional"`
 	// Command is a program with its arguments, whose output is the value if no other source gives one. See
-	// [secrets from other programs](../guides/secrets.md#read-a-secret-from-another-program). By default, none is run.
+	// [secrets from other programs](../guides/configuration.md#read-a-secret-from-another-program). By default, none is
+	// run.
 	Command *hcl.Attribute `hcl:"command,optional"`
 	// URLOf names an app of the file, whose URL without a final slash is the value if no other source gives one. See
-	// [an app's own URL](../guides/urls.md#telling-an-app-its-url). `"web:9001"` names one of the app's
+	// [an app's own URL](../guides/domains.md#tell-an-app-its-url). `"web:9001"` names one of the app's
 	// `extra_ports`. It has no default.
 	URLOf string `hcl:"url_of,optional"`
 	// HostOf is like `url_of`, for only the host in that URL, without a port. It has no default.
@@ -127,8 +128,8 @@ type partsBlock struct {
 	// DisableEntrypoint runs the app without the [entrypoint](entrypoint.md), so that it has no logs, exec sessions,
 	// configuration or URL. The default is the value at the top level, or else false.
 	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
-	// Task makes the app a [task](../guides/tasks.md): its command runs once for each `waypoint up`, and must exit with
-	// code 0. The default is false.
+	// Task makes the app a [task](../guides/deploying.md#run-migrations): its command runs once for each `waypoint up`,
+	// and must exit with code 0. The default is false.
 	Task *bool `hcl:"task,optional"`
 	// MayExit says that an instance has done its work if its command exits with code 0, so that it is not started
 	// again. Unlike for a task, `waypoint up` does not wait for that. The default is false.
@@ -140,12 +141,12 @@ type partsBlock struct {
 	// by default.
 	OptionalDependsOn mapExpr `hcl:"optional_depends_on,optional"`
 	// RestartWith names apps whose addresses this app looks up only when it starts, as nginx does. Its instances are
-	// [restarted](../guides/tasks.md#proxies-that-look-up-a-name-once) when one of these apps has a new version or new
+	// [restarted](../guides/deploying.md#let-apps-call-each-other) when one of these apps has a new version or new
 	// addresses. There are none by default.
 	RestartWith      []string  `hcl:"restart_with,optional"`
 	RestartWithRange hcl.Range `hcl:"restart_with,attr_value_range"`
-	// Idle is the duration without use after which the app [sleeps](../guides/sleep.md) until its next request, such as
-	// `"30m"`. The default is `"never"`.
+	// Idle is the duration without use after which the app [sleeps](../guides/deploying.md#let-an-unused-app-sleep)
+	// until its next request, such as `"30m"`. The default is `"never"`.
 	Idle      string    `hcl:"idle,optional"`
 	IdleRange hcl.Range `hcl:"idle,attr_value_range"`
 

@@ -28,7 +28,7 @@ type databaseHeader struct {
 	Body      hcl.Body  `hcl:",remain"`
 }
 
-// databaseBlock declares a [database](../guides/data.md) for all apps of the project. The label of the block is the
+// databaseBlock declares a [database](../guides/databases.md) for all apps of the project. The label of the block is the
 // database's name. Each workspace gets a database of its own.
 type databaseBlock struct {
 	// The `use` block selects the engine, [`postgres`](plugins.md#database-postgres) or

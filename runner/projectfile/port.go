@@ -13,7 +13,7 @@ import (
 )
 
 // portBlock publishes a TCP or UDP port of the app, once an admin has opened that port for apps. The label of the block
-// is the name of the port. See [TCP and UDP ports](../guides/ports.md).
+// is the name of the port. See [TCP and UDP ports](../guides/sites.md#publish-a-tcp-or-udp-port).
 type portBlock struct {
 	Name      string    `hcl:"name,label"`
 	NameRange hcl.Range `hcl:"name,label_range"`

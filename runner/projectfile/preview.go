@@ -16,8 +16,9 @@ import (
 // EnvPreview is the variable in which the apps and Compose files of a preview find the number of its pull request.
 const EnvPreview = "WAYPOINT_PREVIEW"
 
-// previewBlock gives each pull request a [preview](../guides/previews.md). It is the same for all workspaces, so its
-// attributes can use neither variables nor functions. The block in a pull request has no effect until it is merged.
+// previewBlock gives each pull request a [preview](../guides/workspaces.md#previews). It is the same for all
+// workspaces, so its attributes can use neither variables nor functions. The block in a pull request has no effect
+// until it is merged.
 type previewBlock struct {
 	// From is the workspace whose data and configuration a preview starts with. By default, a preview starts empty.
 	From      string    `hcl:"from,optional"`
@@ -28,7 +29,7 @@ type previewBlock struct {
 	// App is the app in which `prepare` runs. The default is the project's only app.
 	App      string    `hcl:"app,optional"`
 	AppRange hcl.Range `hcl:"app,attr_value_range"`
-	// Public lets visitors see the copied data without [logging in](../guides/previews.md#who-can-visit). The default
+	// Public lets visitors see the copied data without [logging in](../guides/workspaces.md#who-can-visit). The default
 	// is false.
 	Public bool `hcl:"public,optional"`
 	// Label is the label that a pull request needs at the Git host, in upper or lower case. By default, it needs none.
@@ -40,7 +41,7 @@ type previewBlock struct {
 	// stay awake.
 	Idle      string    `hcl:"idle,optional"`
 	IdleRange hcl.Range `hcl:"idle,attr_value_range"`
-	// Memory [limits](../operations/resources.md#previews) each container of a preview. The default is `"1GB"`.
+	// Memory limits each container of a preview. The default is `"1GB"`.
 	Memory      string    `hcl:"memory,optional"`
 	MemoryRange hcl.Range `hcl:"memory,attr_value_range"`
 	// CPU is the number of cores that each container of a preview may use, such as 0.5. The default is 1.

@@ -22,7 +22,7 @@ import (
 const maxScheduleArgs = 256
 
 // scheduleBlock runs a command at set times, in one instance of the version that serves requests. The label of the
-// block is the name of the schedule. See [schedules](../guides/schedules.md).
+// block is the name of the schedule. See [schedules](../guides/logs.md#run-a-command-on-a-schedule).
 type scheduleBlock struct {
 	Name      string    `hcl:"name,label"`
 	NameRange hcl.Range `hcl:"name,label_range"`

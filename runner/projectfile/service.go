@@ -13,7 +13,7 @@ import (
 	"waypoint/internal/hclfile"
 )
 
-// urlBlock describes the requests that the app serves, and the [URLs](../guides/urls.md) that it has in the cluster.
+// urlBlock describes the requests that the app serves, and the [URLs](../guides/domains.md) that it has in the cluster.
 type urlBlock struct {
 	// Enabled can be set to false for a worker, which listens on no port and has no URL. The default is true.
 	Enabled *bool `hcl:"enabled,optional"`
@@ -22,10 +22,10 @@ type urlBlock struct {
 	Port      *int      `hcl:"port,optional"`
 	PortRange hcl.Range `hcl:"port,attr_value_range"`
 	// ExtraPorts lists further ports on which the app serves HTTP. Each gets
-	// [a URL of its own](../guides/urls.md#several-ports). It needs `port`. By default, there are none.
+	// [a URL of its own](../guides/sites.md#serve-http-on-several-ports). It needs `port`. By default, there are none.
 	ExtraPorts []uint16 `hcl:"extra_ports,optional"`
 	// Loopback can be set to false so that the app does not
-	// [see its visitors as localhost](../guides/urls.md#the-address-of-connections). The default is true.
+	// [see its visitors as localhost](../guides/domains.md#what-apps-receive). The default is true.
 	Loopback *bool `hcl:"loopback,optional"`
 	// AutoHostname can be set to false so that the app gets no hostname by itself. It then has only the names from
 	// `waypoint hostname add`. The default is true.
@@ -35,7 +35,8 @@ type urlBlock struct {
 	Private bool      `hcl:"private,optional"`
 	Range   hcl.Range `hcl:",def_range"`
 
-	// Login makes visitors [log in to the cluster](../guides/sites.md#a-login) first. The default is false.
+	// Login makes visitors [log in to the cluster](../guides/sites.md#put-a-login-before-an-app) first. The default is
+	// false.
 	Login *bool `hcl:"login,optional"`
 	// LoginExcept lists paths that need no login, such as `"/api/hooks"`, each with all paths below it. By default,
 	// there are none.
@@ -58,8 +59,8 @@ type urlBlock struct {
 	// built-in message.
 	MaintenancePage      string    `hcl:"maintenance_page,optional"`
 	MaintenancePageRange hcl.Range `hcl:"maintenance_page,attr_value_range"`
-	// SynchronousReads makes all answers [wait for the copies of volumes](../guides/copies.md#what-holds), also those
-	// to GET requests. The default is false.
+	// SynchronousReads makes all answers [wait for the copies of volumes](guarantees.md#confirmed-files-survive), also
+	// those to GET requests. The default is false.
 	SynchronousReads bool `hcl:"synchronous_reads,optional"`
 	// SynchronousWebsockets can be set to false so that the app's WebSocket messages do not wait for the copies of
 	// volumes. The default is true.
@@ -85,7 +86,7 @@ type healthBlock struct {
 	// Image runs the HEALTHCHECK of the image, if it has one, on the platform `docker`. Its durations are the defaults of
 	// `interval` and `timeout`, and can prolong `start`. The default is false.
 	Image bool `hcl:"image,optional"`
-	// MaxEarlyFailures is the number of [early failures](../guides/tasks.md#apps-that-may-exit) after which an app with
+	// MaxEarlyFailures is the number of early failures after which an app with
 	// `may_exit` is not started again. By default, there is no limit.
 	MaxEarlyFailures uint32 `hcl:"max_early_failures,optional"`
 	// Interval is the duration between two checks of an instance that is ready. The default is `"10s"`.
@@ -94,7 +95,7 @@ type healthBlock struct {
 	// Timeout is the duration after which one check has failed. The default is `"2s"`.
 	Timeout      string    `hcl:"timeout,optional"`
 	TimeoutRange hcl.Range `hcl:"timeout,attr_value_range"`
-	// MaxStart is the longest duration for which a new instance that [makes progress](../guides/updates.md#slow-migrations)
+	// MaxStart is the longest duration for which a new instance that [makes progress](../guides/updates.md)
 	// is waited for. The default is `"6h"`.
 	MaxStart      string    `hcl:"max_start,optional"`
 	MaxStartRange hcl.Range `hcl:"max_start,attr_value_range"`

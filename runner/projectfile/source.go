@@ -34,7 +34,7 @@ const defaultPoll = 30 * time.Second
 
 // runnerBlock names the Git repository from which runners take the project when no command uploads it. The block takes
 // effect once `waypoint project apply` has sent it to the cluster. See
-// [deploying from Git](../guides/remote.md#deploying-from-git).
+// [deploying from Git](../guides/ci.md#follow-a-repository).
 type runnerBlock struct {
 	// Enabled can be set to false to ignore the whole block. The default is true.
 	Enabled boolExpr `hcl:"enabled,optional"`

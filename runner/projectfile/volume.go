@@ -30,7 +30,7 @@ type volumeHeader struct {
 }
 
 // volumeBlock says how a volume is kept. The label of the block is the volume's name, as in `volumes` of an app's
-// deploy stage. A volume needs no block. See [volumes with copies](../guides/copies.md).
+// deploy stage. A volume needs no block. See [volumes with copies](../guides/volumes.md).
 type volumeBlock struct {
 	// Copies is the number of machines that keep the volume, from 1 to 5. With 1, a new volume is a plain Docker
 	// volume, and a volume that has copies keeps only that of its writer. With more, an existing plain volume is
@@ -45,14 +45,14 @@ type volumeBlock struct {
 	// with copies.
 	Shared bool `hcl:"shared,optional"`
 	// Size is how large the volume's files may become, such as `"10GB"`. Beyond it, the writes of its apps
-	// [fail](../guides/copies.md#sizes). It does not limit a plain volume. By default, a volume may grow until it
-	// reaches the reserve of its machine's store.
+	// [fail](../guides/volumes.md#when-a-volume-is-full). It does not limit a plain volume. By default, a volume may
+	// grow until it reaches the reserve of its machine's store.
 	Size      *string   `hcl:"size,optional"`
 	SizeRange hcl.Range `hcl:"size,attr_value_range"`
 	// Backup, if false, leaves the volume out of the backups in the [cluster's bucket](../operations/backups.md). The
 	// default is true.
 	Backup *bool `hcl:"backup,optional"`
-	// MovedFrom names the [directory of a machine](../guides/compose.md#directories-of-the-machine) that the volume
+	// MovedFrom names the [directory of a machine](../guides/compose.md#mounts) that the volume
 	// replaces. Its apps are not deployed until you have created and filled the volume, except in forks and previews. By
 	// default, a new volume starts empty.
 	MovedFrom string `hcl:"moved_from,optional"`

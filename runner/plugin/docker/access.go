@@ -13,8 +13,9 @@ import (
 )
 
 // Access has the settings with which instances reach beyond their containers. A swarm knows none of them, so an app
-// with this block is [standalone](../guides/machine-access.md#standalone-apps): it runs as plain containers on the
-// machine of its job. Most of the settings need an [allowance](../guides/machine-access.md#allowances).
+// with this block is [standalone](../guides/deploying.md#use-devices-or-the-docker-socket): it runs as plain
+// containers on the machine of its job. Most of the settings need an
+// [allowance](../operations/security.md#allowances).
 type Access struct {
 	// Standalone makes the app standalone although it has no other setting of this block, so that other apps can name
 	// it in `network_of`. The default is false.

@@ -20,7 +20,7 @@ type Body struct {
 	// Replicas is the number of instances. The default is 1.
 	Replicas *int `hcl:"replicas,optional"`
 	// ServicePort is the port on which the app listens, and which it gets as `PORT`. The default is `port` of the `url`
-	// block, or else [the port of the image](../guides/docker.md#ports).
+	// block, or else the port of the image.
 	ServicePort int `hcl:"service_port,optional"`
 	// StaticEnvironment has environment variables in addition to those of the image. The app's configuration overrides
 	// them. There are none by default.
@@ -29,11 +29,11 @@ type Body struct {
 	Command []string `hcl:"command,optional"`
 	// Entrypoint replaces both the ENTRYPOINT and the CMD of the image. By default, those of the image apply.
 	Entrypoint []string `hcl:"entrypoint,optional"`
-	// Volumes lists the [volumes](../guides/docker.md#volumes) to mount, each as `"NAME:/path"`, or as
+	// Volumes lists the [volumes](../guides/volumes.md) to mount, each as `"NAME:/path"`, or as
 	// `"NAME:/path:ro"` to only read it. Only one version of the app at a time can write to a volume, unless the volume
 	// is `shared`. A swarm runs all instances on the machine that writes to the volume. There are none by default.
 	Volumes []string `hcl:"volumes,optional"`
-	// VolumeSubpaths mounts only [a file or a directory of a volume](../guides/docker.md#single-files-and-subpaths) with
+	// VolumeSubpaths mounts only [a file or a directory of a volume](../guides/volumes.md#single-files-and-subpaths) with
 	// copies. It maps the path of an entry of `volumes` to a relative path in that volume. By default, volumes are
 	// mounted whole.
 	VolumeSubpaths map[string]string `hcl:"volume_subpaths,optional" json:",omitempty"`
@@ -57,7 +57,8 @@ type Body struct {
 	// By default, there are no limits.
 	Resources map[string]string `hcl:"resources,optional"`
 	// MemoryReservation is a size such as `"512MB"` that is set aside for each instance when the cluster
-	// [chooses machines for volumes](../operations/resources.md#placement). By default, only the measured use counts.
+	// [chooses machines for volumes](../operations/machines.md#when-an-app-takes-too-much). By default, only the
+	// measured use counts.
 	MemoryReservation string `hcl:"memory_reservation,optional" json:",omitempty"`
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
 	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
@@ -71,11 +72,12 @@ type Body struct {
 	// Labels are added to the labels of the containers. By default, none are added.
 	Labels map[string]string `hcl:"labels,optional"`
 
-	// KeepImageVolumes gives each [VOLUME of the image](../guides/docker.md#volumes-of-the-image) a volume that lasts
+	// KeepImageVolumes gives each VOLUME of the image a volume that lasts
 	// from one deployment to the next, as Docker Compose does. The default is false.
 	KeepImageVolumes bool `hcl:"keep_image_volumes,optional" json:",omitempty"`
-	// ProjectNetwork keeps the app out of the host's network, so that the [names of apps](../guides/docker.md#names)
-	// resolve even if the servers have only loopback addresses. The default is false.
+	// ProjectNetwork keeps the app out of the host's network, so that the
+	// [names of apps](../guides/deploying.md#let-apps-call-each-other) resolve even if the servers have only loopback
+	// addresses. The default is false.
 	ProjectNetwork bool `hcl:"project_network,optional" json:",omitempty"`
 	// PortOnDemand sets `PORT` only if the command, the health check or `static_environment` refers to it, and neither
 	// that nor the image has a value for it. It needs `service_port`, or `port` in the `url` block. The default is false.
@@ -85,7 +87,7 @@ type Body struct {
 	NoPort    bool    `hcl:"no_port,optional" json:",omitempty"`
 	Container *Tuning `hcl:"container,block" json:",omitempty"`
 
-	// Placement lists [rules](../guides/machine-access.md#placement) that a machine must match to run instances, such
+	// Placement lists [rules](../guides/deploying.md#choose-the-machines) that a machine must match to run instances, such
 	// as `"disk == ssd"` or `"name != a"`. By default, any machine will do.
 	Placement []string `hcl:"placement,optional" json:",omitempty"`
 	Machine   *Access  `hcl:"machine,block" json:",omitempty"`

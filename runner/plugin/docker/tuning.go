@@ -33,10 +33,11 @@ type Tuning struct {
 	Hostname string `hcl:"hostname,optional"`
 	// Aliases are further names by which other apps of the project find this app. There are none by default.
 	Aliases []string `hcl:"aliases,optional"`
-	// Segments lists the [parts of the project's network](../guides/docker.md#names) that the app joins. It then
-	// reaches only apps that share a segment with it. By default, the app joins the network that all apps share.
+	// Segments lists the [parts of the project's network](../guides/deploying.md#let-apps-call-each-other) that the app
+	// joins. It then reaches only apps that share a segment with it. By default, the app joins the network that all
+	// apps share.
 	Segments []string `hcl:"segments,optional"`
-	// InternalSegments is like `segments`, but these [lead nowhere else](../guides/docker.md#internal-segments).
+	// InternalSegments is like `segments`, but these lead nowhere else.
 	// An app that has only such segments reaches no address outside of them. There are none by default.
 	InternalSegments []string `hcl:"internal_segments,optional" json:",omitempty"`
 	// DNS lists the IP addresses of the name servers for all names but those of apps. The default is those of the

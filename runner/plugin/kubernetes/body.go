@@ -24,7 +24,7 @@ type Body struct {
 	Replicas *int `hcl:"replicas,optional"`
 	// ServicePort is the port on which the app listens, and which it gets as `PORT`. The default is the first of these
 	// that is set: `PORT` in `static_environment`, the first `port` block of the container, `port` of the `url` block,
-	// and [the port of the image](../guides/docker.md#ports).
+	// and the port of the image.
 	ServicePort int `hcl:"service_port,optional"`
 	// ProbePath is the path to which Kubernetes sends GET requests, as the app's readiness and liveness probes.
 	// By default, the app has no probes.
