@@ -1,9 +1,3 @@
-// Package runner executes jobs: it stays attached to a node, receives jobs and
-// runs the stages of the project file through plugins.
-//
-// An attempt continues if the stream breaks and resumes on another node. It stops, by
-// the clock of this machine, if its lease could not be renewed in time. The runner knows
-// plugins only by their interfaces.
 package runner
 
 import (

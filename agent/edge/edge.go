@@ -1,10 +1,3 @@
-// Package edge is a node's URL service: it accepts HTTP requests for the hostnames of
-// apps and passes them on to ready instances, whichever nodes the instances are attached to. Where
-// requests go follows from the replicated state, so any node serves any app. An answer to a request that may have
-// written to a volume with copies waits until a second machine has the write. Ports does the same for the connections
-// at the TCP ports of apps.
-//
-// It must not know how instances are reached, gRPC, or Raft.
 package edge
 
 import (

@@ -1,8 +1,3 @@
-// Package copies keeps a machine's part of the volumes with copies. As a volume's writer, the machine sends rounds to
-// the copies and confirms writes. As a copy, it stores the rounds. In a handover, it stops writing and says what it has.
-// Package waypoint.copies in api/copiespb states the invariant that all of this keeps.
-//
-// It must not know how the cluster chooses writers and holders, how btrfs is driven, or Docker.
 package copies
 
 import (

@@ -1,7 +1,3 @@
-// Package recipe converts the evaluated apps of a project file to recipes, and recipes back to a project.
-//
-// It must not know jobs, or call the cluster. Whoever may deploy can store any content, so a project from recipes needs
-// the same confinement as one from a file.
 package recipe
 
 import (

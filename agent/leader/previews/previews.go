@@ -1,8 +1,3 @@
-// Package previews has the two tasks of the leader that look after previews. One compares them with the open pull
-// requests of their Git hosts, and the other takes each preview from one job to the next.
-//
-// It must not know what those jobs do, nor what a webhook has said. Only the times of the next comparisons and the
-// hosts' last answers are in its memory: a new leader compares all projects at once.
 package previews
 
 import (

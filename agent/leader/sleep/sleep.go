@@ -1,7 +1,3 @@
-// Package sleep is the leader's task that puts unused apps to sleep, and wakes those that the state needs. An app
-// falls asleep in two steps, and all nodes are asked before each: see package activity for why no request is lost.
-//
-// It must not know how apps are used, nor how their commands are stopped.
 package sleep
 
 import (

@@ -1,13 +1,3 @@
-// Package docker is the platform "docker": it runs instances in the Docker engine, as containers or, if the engine is
-// in a swarm, as a service.
-//
-// Everything that a deployment has in the engine carries a label with the deployment's ID, so that Destroy finds it
-// wherever Deploy was interrupted. The engine restarts containers whose command has exited. Containers get the
-// entrypoint in a volume, so their images stay as they are. Services get it in a layer of their image, because each
-// machine has volumes of its own. Package storage decides where the data of a deployment lives.
-//
-// The package does not know the cluster: all that it needs is in its requests. Its tests share one real engine with
-// the tests of package engine and of that package's other users.
 package docker
 
 import (

@@ -1,8 +1,3 @@
-// Package provider keeps the addresses of the servers that are up, and the answers to ACME's challenges, at the
-// user's DNS provider. It is a task of the leader.
-//
-// It must not know the hostnames of apps: only the server's configuration says which names it changes, so no token
-// of the cluster can take over another name in the user's zone.
 package provider
 
 import (

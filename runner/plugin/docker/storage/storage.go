@@ -1,11 +1,3 @@
-// Package storage decides where the data of the platform "docker" lives: which volumes and directories a deployment
-// mounts, and on which machine. It keeps an app from starting on empty or old data, and beside another writer.
-//
-// A Spec says what the project file asks for. Locate makes a Plan for it, which the cluster stores, and Provide
-// prepares the machine. CheckWriters and CheckService guard each later start.
-//
-// The package does not know how containers and services are made, or their networks. Its tests that need a real engine
-// are in package docker.
 package storage
 
 import (
