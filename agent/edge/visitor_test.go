@@ -173,7 +173,7 @@ func TestForksAndPreviewsKeepTheLogin(t *testing.T) {
 	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", From: "default", Complete: true})
 	for _, rules := range []*hostnamepb.Rules{nil, {Allow: []string{"0.0.0.0/0"}}} {
 		c.rules(copied, rules, "")
-		c.answers("403 The site at web-copy.localhost needs a login", "web-copy.localhost", "/", "X-Forwarded-For: 192.0.2.1")
+		c.answers("403 The site at web-shop.localhost needs a login", "web-shop.localhost", "/", "X-Forwarded-For: 192.0.2.1")
 	}
 }
 

@@ -3,6 +3,7 @@ package hostname_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
@@ -51,4 +52,16 @@ func TestAnOldRunnerEndsNoLogin(t *testing.T) {
 	api := hostnamepb.NewSiteServiceClient(f.Serve(hostname.NewSites(hostname.Config{State: f.State()})).Dial(token))
 	_, err := api.SetRules(t.Context(), &hostnamepb.SetRulesRequest{App: web, Fence: fence})
 	rpctest.WantError(t, err, errs.Conflict, "release 0.5")
+}
+
+func TestALoginNeedsAllServersToKnowIt(t *testing.T) {
+	f := start(t)
+	meta := f.Store.Meta()
+	entry := f.Store.Begin()
+	change := entry.Command()
+	change.SetCluster(meta.ClusterID, meta.Epoch, 6)
+	change.Commit()
+	entry.Commit(meta.Index, time.Now())
+	_, err := f.sites.SetLoginRules(t.Context(), &hostnamepb.SetRulesRequest{App: web, Rules: &hostnamepb.Rules{Login: true}})
+	rpctest.WantError(t, err, errs.Unimplemented, "release 0.5")
 }
