@@ -86,7 +86,7 @@ type healthBlock struct {
 	// Image runs the HEALTHCHECK of the image, if it has one, on the platform `docker`. Its durations are the defaults of
 	// `interval` and `timeout`, and can prolong `start`. The default is false.
 	Image bool `hcl:"image,optional"`
-	// MaxEarlyFailures is the number of early failures after which an app with
+	// MaxEarlyFailures is the number of failures, within five minutes of its deployment, after which an app with
 	// `may_exit` is not started again. By default, there is no limit.
 	MaxEarlyFailures uint32 `hcl:"max_early_failures,optional"`
 	// Interval is the duration between two checks of an instance that is ready. The default is `"10s"`.
