@@ -36,10 +36,7 @@ func (s *Server) visit(v *view, w http.ResponseWriter) error {
 	query := wanted.Query()
 	maps.Copy(query, withTicket.Query())
 	wanted.RawQuery = query.Encode()
-	link := withTicket.ResolveReference(wanted).String()
-	// After the login form, browsers would refuse a redirect to another origin, because of "form-action 'self'".
-	w.Header().Set("Refresh", "0; url="+link)
-	s.render(w, "visit", nil, link)
+	s.leadTo(w, withTicket.ResolveReference(wanted).String())
 	return nil
 }
 
