@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -84,12 +85,15 @@ func TestTheStartPageLeadsThroughTheFirstSteps(t *testing.T) {
 	b.do("open the link again", chromedp.Navigate(lastLine(link)))
 	b.shows("link has been used")
 
-	ui := c.Command(t.Context(), "ui")
-	ui.Env = append(ui.Env, "SSL_CERT_FILE="+certFile)
-	printed, err := ui.Output()
-	if err != nil || !strings.HasPrefix(string(printed), "https://waypoint."+firstDomain) {
-		t.Errorf("waypoint ui has printed %q: %v", printed, err)
-	}
+	// The command serves the UI itself if the cluster answers slowly.
+	wait.For(t, 2*patience, "a link in the cluster's domain", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		ui := c.Command(ctx, "ui")
+		ui.Env = append(ui.Env, "SSL_CERT_FILE="+certFile)
+		printed, err := ui.Output()
+		return err == nil && strings.HasPrefix(string(printed), "https://waypoint."+firstDomain)
+	})
 }
 
 // connectBucket also compares the downloaded recovery file with that of "backup setup".
@@ -132,4 +136,11 @@ func connectBucket(b *browser, c *harness.Cluster) {
 	})
 	h.press(b, "Continue")
 	b.hasDone("domain https bucket")
+
+	b.do("replace the key", chromedp.Navigate("https://waypoint."+firstDomain+":9704/start/bucket"))
+	h.fill(b, "Access key ID", s3.AccessKeyID)
+	h.fill(b, "Secret access key", s3.SecretAccessKey)
+	h.press(b, "Try and save")
+	h.press(b, "Continue")
+	b.hasDone("domain https")
 }

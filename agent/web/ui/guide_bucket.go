@@ -82,7 +82,14 @@ func setUpBucket(v *view, values map[string]string) (next string, err error) {
 		return "", err
 	}
 	found := bucket.ProtectionOf(answer)
-	return withQuery("/start/recovery", "versioning", found.Versioning, "deletes", found.DeletesVersions), nil
+	return withQuery("/start/recovery/new", "versioning", found.Versioning, "deletes", found.DeletesVersions), nil
+}
+
+// renewRecovery leads to the recovery file after a setup. An earlier download no longer counts, since it has the old key.
+func renewRecovery(v *view, w http.ResponseWriter) error {
+	setCookie(w, recoveryCookie, "", -time.Second)
+	http.Redirect(w, v.Request, "/start/recovery?"+v.URL.RawQuery, http.StatusSeeOther)
+	return nil
 }
 
 // recoveryPage offers the recovery file.

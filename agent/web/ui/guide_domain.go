@@ -21,10 +21,9 @@ const (
 
 // domainCheck has what DNS has last told a page about the cluster's domain.
 type domainCheck struct {
-	resolvers []string
-	domain    string
-	at        time.Time
-	records   []check.Record
+	domain  string
+	at      time.Time
+	records []check.Record
 }
 
 // refresh asks DNS again, unless the last answers are recent.
@@ -32,16 +31,12 @@ func (c *domainCheck) refresh(v *view, domain string) error {
 	if c.domain == domain && v.now.Sub(c.at) < dnsCheckEvery {
 		return nil
 	}
-	checker := check.Checker{Resolvers: c.resolvers, Dial: (&net.Dialer{}).DialContext}
-	if len(checker.Resolvers) == 0 {
-		checker.Resolvers = check.SystemResolvers()
-	}
+	checker := check.Checker{Resolvers: check.SystemResolvers(), OnlyRecords: true, Dial: (&net.Dialer{}).DialContext}
 	// The page asks before the records exist, and resolvers remember a missing name for up to hours.
 	checker.Label = "check-" + strings.ToLower(rand.Text())
 	if err := checker.Load(v.ctx, v.conn); err != nil {
 		return err
 	}
-	checker.OnlyRecords = true
 	ctx, cancel := context.WithTimeout(v.ctx, dnsCheckLimit)
 	defer cancel()
 	c.records = checker.Run(ctx).Records
@@ -75,6 +70,9 @@ func domainStep(v *view, settings *hostnamepb.Settings) (guideStep, error) {
 	switch records := v.dns.records; {
 	case len(records) == 0:
 		step.Problem = `No server has an address for visitors: see "waypoint operator url check".`
+	case records[0].State == check.Unknown:
+		step.Text = "The cluster needs these records. DNS has not said whether they exist, so this page asks again."
+		step.Records = records
 	case slices.ContainsFunc(records, func(r check.Record) bool { return r.State != check.OK }):
 		step.Text = "Create these records at your DNS provider. This page looks for them every few seconds."
 		step.Records = records

@@ -96,7 +96,7 @@ type view struct {
 	ctx  context.Context // the context for the page's calls, with the user's token
 	conn *calls
 	now  time.Time
-	dns  *domainCheck
+	dns  domainCheck
 
 	User  *authpb.WhoAmIResponse
 	Local bool   // the UI is that of "waypoint ui", which has no logout
@@ -155,7 +155,6 @@ func (s *Server) view(r *http.Request) (*view, error) {
 		ctx:     client.WithToken(s.callContext(r), text),
 		conn:    &calls{ClientConnInterface: s.cfg.Conn},
 		now:     s.cfg.Now(),
-		dns:     &domainCheck{resolvers: s.cfg.Resolvers},
 		Local:   s.cfg.Local != nil,
 	}
 	var err error

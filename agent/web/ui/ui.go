@@ -25,11 +25,9 @@ type Config struct {
 	Local *Local
 	// Key makes the node believe the browser's address that the UI adds to its calls. If it is empty, the calls
 	// count as coming from this machine.
-	Key string
-	// Resolvers has IP:port of the resolvers that check the cluster's domain. The default is those of the system.
-	Resolvers []string
-	Now       func() time.Time
-	Logger    hclog.Logger
+	Key    string
+	Now    func() time.Time
+	Logger hclog.Logger
 }
 
 // Server answers the requests of browsers.
@@ -68,6 +66,7 @@ func New(cfg Config) (*Server, error) {
 	s.routes.HandleFunc("GET /visit", s.download(s.visit))
 	s.routes.HandleFunc("GET /backups", s.download(lookUpBackups))
 	s.routes.HandleFunc("POST /start/move", s.download(s.move))
+	s.routes.HandleFunc("GET /start/recovery/new", s.download(renewRecovery))
 	s.routes.HandleFunc("POST /start/recovery", s.download(downloadRecovery))
 	for _, f := range forms() {
 		s.routes.HandleFunc("GET "+f.path, s.serve(f.page()))
