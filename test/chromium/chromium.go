@@ -143,6 +143,6 @@ func (b *Browser) Picture(name string) {
 	for _, width := range []int64{390, 1440} {
 		var image []byte
 		b.Do(chromedp.EmulateViewport(width, 900), chromedp.FullScreenshot(&image, 100))
-		must.NoError(b.t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("restore-%s-%d.png", name, width)), image, 0o644))
+		must.NoError(b.t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.png", name, width)), image, 0o644))
 	}
 }

@@ -26,13 +26,13 @@ func TestLossesComeBackInABrowser(t *testing.T) {
 	s.loseATable(b)
 	s.loseAVersion(b)
 	b.Open("/p/shop")
-	b.Picture("project")
+	b.Picture("restore-project")
 	b.Press("All backups")
 	b.Shows("Released web v2", "in the bucket", "on the machines")
-	b.Picture("backups")
+	b.Picture("restore-backups")
 	b.Open("/jobs")
 	b.Shows("Restore uploads:/colors/amber of shop", "Restore database db of shop", "Back up shop")
-	b.Picture("jobs")
+	b.Picture("restore-jobs")
 }
 
 // restore answers the question, which must have the texts, and waits for the result.
@@ -66,10 +66,10 @@ func (s shop) loseAnUpload(b *browser) {
 	}
 	b.Press("Open shop")
 	b.Press("Requested backup")
-	b.Picture("backup")
+	b.Picture("restore-backup")
 	b.Press("Files of uploads")
 	b.Press("colors/")
-	b.Picture("files")
+	b.Picture("restore-files")
 	if got := b.Text(`fetch(document.querySelector("[aria-label='Download amber']").href).then(r => r.text())`); got != "amber\n" {
 		s.Fatalf("the download has %q", got)
 	}
@@ -91,7 +91,7 @@ func (s shop) loseATable(b *browser) {
 	b.Open("/data/shop/database/db")
 	b.Press("Restore to")
 	b.Fill("at", at.Format(time.DateTime))
-	b.Picture("time")
+	b.Picture("restore-time")
 	b.Press("Continue")
 	b.restore("table", "Database db returns to "+at.Format(time.DateTime))
 	s.wantData("old", "amber", "blue")
