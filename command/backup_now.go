@@ -23,7 +23,7 @@ const manifestLimit = 10 * time.Minute
 
 func backupNowCommand() *cli.Command {
 	f := cli.NewFlags()
-	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
+	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.JobLogFlags(f), conn: cli.CallFlags(f)}
 	return &cli.Command{
 		Synopsis: "Back up workspaces now",
 		Help: `The cluster does this by itself, by default every hour, and with a bucket also after each release. Without

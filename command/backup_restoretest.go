@@ -23,7 +23,7 @@ const testRemovalLimit = 5 * time.Minute
 
 func backupTestCommand() *cli.Command {
 	f := cli.NewFlags()
-	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
+	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.JobLogFlags(f), conn: cli.CallFlags(f)}
 	opts.remote = true
 	var off, on bool
 	f.Bool(&off, "off", "turn off the weekly test of one workspace, and its alerts")

@@ -54,6 +54,10 @@ func TestCompletionOffersNamesFromProjectAndCluster(t *testing.T) {
 		"waypoint logs -instance=":                "00000A",
 		"waypoint job inspect ":                   idA + " " + idB,
 		"waypoint job cancel 01JNB":               idB,
+		"waypoint help trou":                      "troubleshooting",
+		"waypoint help resto":                     "restore",
+		"waypoint help al":                        "all",
+		"waypoint help topics log":                "logs",
 		"waypoint help config p":                  "policy",
 		"waypoint help operator raft l":           "list-peers",
 	} {

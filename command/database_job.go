@@ -28,7 +28,8 @@ func newDataJobFlags(f *cli.Flags, scope *cli.Scope) *jobFlags {
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
 		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
-	opts.log = cli.LogFlags(f, "error")
+	f.SetGroup(cli.RunnerGroup, "detach", "entrypoint")
+	opts.log = cli.JobLogFlags(f)
 	opts.conn = cli.CallFlags(f)
 	return opts
 }

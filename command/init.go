@@ -119,7 +119,7 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 	}
 	found, err := opts.checkComposeWithVolumes(env)
 	if err != nil {
-		return nil, fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
+		return nil, fmt.Errorf("cannot translate the Compose files (see \"waypoint help compose\"):\n%w", err)
 	}
 	if found != nil {
 		return found, opts.writeDraft(env, found.draft)

@@ -14,8 +14,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// originalPage is the page of the documentation about project files of HashiCorp Waypoint.
-const originalPage = "docs/guides/from-waypoint.md"
+// originalPage names the topic of the manual about project files of HashiCorp Waypoint.
+const originalPage = `"waypoint help from-waypoint"`
 
 // findings is what may keep "waypoint up" from running a project file that has no mistakes.
 type findings struct {

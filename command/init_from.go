@@ -37,7 +37,7 @@ func (opts *initFlags) prepareFrom(ctx context.Context, env *cli.Env) (*findings
 	found, err := opts.checkComposeWithVolumes(env, written.Remove)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("cannot translate the template (see docs/guides/templates.md):\n%w", err)
+		err = fmt.Errorf("cannot translate the template (see \"waypoint help compose\"):\n%w", err)
 	case found == nil:
 		err = errs.New(errs.NotFound, "%s has no compose.yaml or docker-compose.yml", env.Dir)
 	case len(files) > 0:

@@ -32,13 +32,13 @@ app "api" {
 }
 `
 	path := w.WriteFile("waypoint.hcl", lacking)
-	w.Fails(cli.ExitFailure, "waypoint.hcl cannot run with this version (see docs/guides/from-waypoint.md):\nwaypoint.hcl:5,24: Values from other systems", "init")
+	w.Fails(cli.ExitFailure, "waypoint.hcl cannot run with this version (see \"waypoint help from-waypoint\"):\nwaypoint.hcl:5,24: Values from other systems", "init")
 	if stdout, _ := w.Exits(cli.ExitFailure, "init"); stdout != "Registered project shop with app web. Next: replace the parts that cannot run\n" {
 		t.Errorf("the project is not registered as by release 0.1: %s", stdout)
 	}
 	w.WriteFile("waypoint.hcl", lacking+`app "web" {}`)
 	w.Prints(path+` can run only in part: project shop with api, web.
-These parts do not work with this version (see docs/guides/from-waypoint.md):
+These parts do not work with this version (see "waypoint help from-waypoint"):
   waypoint.hcl:5,24: Values from other systems are not supported: remove this one, and set it with "waypoint config set".
 These parts have no effect:
   waypoint.hcl:2,1: Pipelines are not supported: run "waypoint build", "waypoint deploy" and "waypoint release" one after the other.

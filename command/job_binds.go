@@ -72,5 +72,5 @@ func (m sentMounts) explainTooLarge(err error, projectDir string, spec *jobpb.Sp
 		return err
 	}
 	return fmt.Errorf("%w.\nAn app would start without the data of an ignored directory. Unless its volume has that data "+
-		"already, copy it first (see docs/guides/moving.md):%s", err, commands.String())
+		"already, copy it first (see \"waypoint help moving\"):%s", err, commands.String())
 }

@@ -9,6 +9,18 @@ import (
 	"waypoint/errs"
 )
 
+const placeHelp = `A job runs where -remote or -local says. Without either, it is remote in a cluster that
+"waypoint machine init" has set up, and local in any other; "waypoint machine settings" changes that.
+
+With -local the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C
+cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too,
+unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
+
+With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
+sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
+again. With -project=NAME or -ref, the runner takes the project from its Git repository or stored files
+instead (see "waypoint project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
+
 // placeFlags are the flags that say whether a job runs on the cluster's runners or inside the command.
 type placeFlags struct {
 	// remote is the value of -remote until choosePlace has made the decision, and then the decision.
@@ -22,6 +34,7 @@ func (p *placeFlags) add(f *cli.Flags) {
 	f.Bool(&p.remote, "remote",
 		`run the job on a runner of the cluster; the default if "waypoint machine settings" says so`)
 	f.Bool(&p.local, "local", "run the job on this machine, whatever the cluster's default is")
+	f.SetGroup(cli.RunnerGroup, "remote", "local")
 }
 
 // connect connects to the cluster, decides where the job runs, and calls fn.

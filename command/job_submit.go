@@ -46,17 +46,8 @@ type jobFlags struct {
 	jobID       string          // is set once the job is submitted
 }
 
-const operationHelp = `The job runs where -remote or -local says. Without either, it is remote in a cluster that
-"waypoint machine init" has set up, and local in any other; "waypoint machine settings" changes that.
-
-With -local the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C
-cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too,
-unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
-
-With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
-sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
-again. With -project=NAME or -ref, the runner takes the project from its Git repository or stored files
-instead (see "waypoint project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
+const operationHelp = `Ctrl-C cancels a local job, and leaves a remote one running. "waypoint help flags" says where
+jobs run.`
 
 // newProjectJobFlags is like newJobFlags, for commands whose job reads the project's files. It also adds -supersede
 // and -ref.
@@ -66,6 +57,7 @@ func newProjectJobFlags(f *cli.Flags) *jobFlags {
 	f.String(&opts.ref, "ref", "", complete.PredictAnything,
 		"with -remote: use this `branch`, tag or commit of the project's Git repository; "+
 			"default: the branch that the workspace follows")
+	f.SetGroup(cli.RunnerGroup, "supersede", "ref")
 	return opts
 }
 
@@ -87,7 +79,8 @@ func newJobFlagsIn(f *cli.Flags, scope *cli.Scope) *jobFlags {
 		"with -remote: use this directory (`dir`) on the runner's host, and send nothing")
 	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
 		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
-	opts.log = cli.LogFlags(f, "error")
+	f.SetGroup(cli.RunnerGroup, "detach", "host", "runner-label", "folder", "entrypoint")
+	opts.log = cli.JobLogFlags(f)
 	opts.conn = cli.CallFlags(f)
 	return opts
 }

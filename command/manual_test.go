@@ -1,6 +1,7 @@
 package command
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,11 @@ func TestManualHasTheHelpOfEachCommand(t *testing.T) {
 		page, err := os.ReadFile(filepath.Join(w.Dir, "man1", "waypoint-"+strings.ReplaceAll(e.Name, " ", "-")+".1"))
 		must.NoError(t, err)
 		text := strings.ToLower(plain.Replace(string(page)))
+		e.New().Flags.FlagSet.VisitAll(func(fl *flag.Flag) {
+			if !strings.Contains(text, "-"+strings.ToLower(fl.Name)) {
+				t.Errorf("the page of %q lacks -%s", e.Name, fl.Name)
+			}
+		})
 		for word := range strings.FieldsSeq(strings.TrimPrefix(e.New().HelpText(e.Name), "Usage:")) {
 			if !strings.Contains(text, strings.ToLower(strings.TrimSuffix(word, ":"))) {
 				t.Errorf("the page of %q lacks %q", e.Name, word)

@@ -26,7 +26,7 @@ func outdatedCommand() *cli.Command {
 	f.String(&daily, "daily", "", complete.PredictSet("on", "off"), "turn the daily check of the selected workspaces `on` or off")
 	opts := &jobFlags{scope: backupScopeFlags(f)}
 	opts.placeFlags.add(f)
-	opts.log = cli.LogFlags(f, "error")
+	opts.log = cli.JobLogFlags(f)
 	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show which images have a newer build or version",

@@ -129,7 +129,7 @@ func projectDestroyCommand() *cli.Command {
 	var app string
 	f.String(&app, "app", "", cli.CompleteApps(f), "delete only this `app`, in all workspaces")
 	approve := cli.ApprovalFlag(f)
-	last := lastBackupFlag(f, &jobFlags{log: cli.LogFlags(f, "error")})
+	last := lastBackupFlag(f, &jobFlags{log: cli.JobLogFlags(f)})
 	conn := cli.CallFlags(f)
 	last.opts.conn = conn
 	return &cli.Command{

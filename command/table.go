@@ -11,7 +11,7 @@ import (
 	"waypoint/command/operator"
 )
 
-// The headings under which the overview lists commands.
+// The headings under which "waypoint help all" lists commands.
 const (
 	headingStart   = "Getting started"
 	headingDeploy  = "Build and deploy"
@@ -24,8 +24,12 @@ const (
 // commands returns the table of all commands.
 func commands() cli.Table {
 	table := slices.Concat(startCommands(), deployCommands(), appCommands(), recordCommands(), clusterCommands())
+	foreign := foreignNames()
+	topics := commandTopics()
 	for i, e := range table {
 		table[i].Aliases = append(e.Aliases, synonyms(e.Name)...)
+		table[i].SuggestFor = foreign[e.Name]
+		table[i].Topic = topics[e.Name]
 	}
 	return table
 }

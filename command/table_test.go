@@ -65,7 +65,7 @@ func TestHelpGoesToStandardOutput(t *testing.T) {
 	}
 }
 
-func TestOverviewListsEveryCommand(t *testing.T) {
+func TestOverviewFitsOneScreen(t *testing.T) {
 	w := newTestEnv(t)
 	code, bare, _ := w.Run()
 	if code != 0 {
@@ -76,10 +76,12 @@ func TestOverviewListsEveryCommand(t *testing.T) {
 			t.Errorf("waypoint %s: exit code %d and another text than waypoint alone:\n%s", flag, code, stdout)
 		}
 	}
-	for _, e := range commands() {
-		top, _, _ := strings.Cut(e.Name, " ")
-		if !strings.Contains(bare, "\n  "+top+" ") {
-			t.Errorf("%s is not in the overview", top)
+	if strings.Count(bare, "\n") > 24 || !strings.HasSuffix(bare, "waypoint help all, waypoint help topics\n") {
+		t.Errorf("the overview is too long, or does not say where the rest is:\n%s", bare)
+	}
+	for line := range strings.SplitSeq(bare, "\n") {
+		if len(line) > 80 {
+			t.Errorf("this line of the overview is too long: %s", line)
 		}
 	}
 	if code, stdout, _ := w.Run("--version"); code != 0 || !strings.HasPrefix(stdout, "waypoint ") {
@@ -170,7 +172,7 @@ func TestHelpCommandIsTheSameAsTheFlag(t *testing.T) {
 		want, _ := w.Succeeds(append(strings.Fields(name), "-h")...)
 		w.Prints(want, append([]string{"help"}, strings.Fields(name)...)...)
 	}
-	w.Fails(cli.ExitUsage, `unknown command "none"`, "help", "none")
+	w.Fails(cli.ExitUsage, `unknown command or topic "none"`, "help", "none")
 }
 
 // capture returns what fn writes to the process's standard output.

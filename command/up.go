@@ -129,8 +129,6 @@ func upCommand() *cli.Command {
 			waypoint up -remove-orphans
 			waypoint up -rehearse
 			waypoint up -atomic
-			waypoint up -local
-			waypoint up -remote -runner-label=zone=a
 			waypoint up -remote -project=shop -ref=v1.2`,
 		Flags:   f,
 		Signals: true,

@@ -113,7 +113,7 @@ func volumeRemoveCommand() *cli.Command {
 	scope := cli.ProjectScopeFlags(f)
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
 		"the volume's `name` again, instead of the question; required without a terminal")
-	last := lastBackupFlag(f, &jobFlags{scope: scope, log: cli.LogFlags(f, "error")})
+	last := lastBackupFlag(f, &jobFlags{scope: scope, log: cli.JobLogFlags(f)})
 	conn := cli.CallFlags(f)
 	last.opts.conn = conn
 	return &cli.Command{

@@ -98,7 +98,7 @@ func volumeLsCommand() *cli.Command {
 	opts.addAt(f)
 	var recursive bool
 	f.Bool(&recursive, "recursive", "list the files of all directories below the path too")
-	opts.log = cli.LogFlags(f, "error")
+	opts.log = cli.JobLogFlags(f)
 	list.conn = cli.ReadFlags(f)
 	opts.conn = list.conn
 	return &cli.Command{

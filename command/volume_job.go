@@ -23,7 +23,7 @@ running. Without such a runner, run this command on that machine.`
 
 // newVolumeJobFlags adds the flags of commands that submit jobs about volumes.
 func newVolumeJobFlags(f *cli.Flags) *jobFlags {
-	return &jobFlags{scope: cli.ProjectScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
+	return &jobFlags{scope: cli.ProjectScopeFlags(f), log: cli.JobLogFlags(f), conn: cli.CallFlags(f)}
 }
 
 func volumeBackupCommand() *cli.Command {

@@ -23,6 +23,7 @@ type adapter struct {
 	table   Table
 	name    string
 	aliases []string
+	topic   string
 	cmd     *Command
 }
 
@@ -33,7 +34,9 @@ var (
 
 func (a *adapter) Synopsis() string { return a.cmd.Synopsis }
 
-func (a *adapter) Help() string { return a.cmd.HelpText(a.name, a.aliases...) }
+func (a *adapter) Help() string {
+	return a.cmd.HelpText(a.name, a.aliases...) + a.cmd.helpFooter(a.topic)
+}
 
 func (a *adapter) AutocompleteFlags() complete.Flags {
 	all := a.cmd.Flags.predictors()

@@ -37,7 +37,15 @@ type Flags struct {
 const (
 	commandGroup    = "Flags"
 	ConnectionGroup = "Connection flags"
+	LoggingGroup    = "Logging flags"
+	RunnerGroup     = "Runner flags"
 )
+
+// IsSharedGroup reports whether the flags under a heading mean the same for all commands. The help of a command only
+// names such flags.
+func IsSharedGroup(group string) bool {
+	return group == ConnectionGroup || group == LoggingGroup || group == RunnerGroup
+}
 
 // NewFlags returns an empty set of flags.
 func NewFlags() *Flags {
@@ -125,6 +133,13 @@ func (f *Flags) IsSet(name string) bool {
 		}
 	})
 	return found
+}
+
+// SetGroup moves flags that have been added to another heading.
+func (f *Flags) SetGroup(group string, names ...string) {
+	for _, name := range names {
+		f.groups[name] = group
+	}
 }
 
 // GroupOf returns the heading under which the help lists a flag, or "" for an alias.

@@ -19,6 +19,13 @@ func LogFlags(f *Flags, level string) *Logging {
 	return l
 }
 
+// JobLogFlags adds the flags for the log of a runner inside the command.
+func JobLogFlags(f *Flags) *Logging {
+	l := LogFlags(f, "error")
+	f.SetGroup(LoggingGroup, "log-level", "log-format")
+	return l
+}
+
 // Mistakes returns an error for each flag with an invalid value.
 func (l *Logging) Mistakes() []*agent.SettingError {
 	var mistakes []*agent.SettingError

@@ -15,7 +15,7 @@ import (
 func (t Table) WriteManual(dir string) error {
 	pages := map[string]string{"waypoint": t.overviewPage()}
 	for _, e := range t {
-		pages[pageName(e.Name)] = t.page(e.Name, e.New())
+		pages[pageName(e.Name)] = t.page(e.Name, e.Topic, e.New())
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("write the man pages: %w", err)
@@ -76,7 +76,7 @@ func (p *manPage) item(term, text string) {
 }
 
 // page returns the man page of a command.
-func (t Table) page(name string, c *Command) string {
+func (t Table) page(name, topic string, c *Command) string {
 	p := newManPage(pageName(name), c.Synopsis, strings.TrimPrefix(c.usage(name), "Usage: "))
 	p.section("Description")
 	p.text(c.Synopsis + ".")
@@ -109,6 +109,9 @@ func (t Table) page(name string, c *Command) string {
 	p.literal(strings.ReplaceAll(strings.TrimSpace(c.Examples), "\t", ""))
 	p.section("See also")
 	p.WriteString(".BR waypoint (1)\n")
+	if topic != "" {
+		p.item("waypoint help "+topic, "The guide to this command")
+	}
 	return p.String()
 }
 
@@ -129,11 +132,12 @@ func (t Table) overviewPage() string {
 		p.item(pageName(e.Name)+"(1)", e.New().Synopsis)
 	}
 	p.section("Environment")
-	p.text(overviewEnvironment)
+	p.text(EnvironmentHelp)
 	p.section("Exit status")
 	p.text(fmt.Sprintf("%d for success, %d for failure and %d for wrong usage. "+
 		"Servers and runners exit with 78 if their settings are invalid.", ExitSuccess, ExitFailure, ExitUsage))
 	p.section("See also")
 	p.WriteString(".BR waypoint-entrypoint (1)\n")
+	p.item("waypoint help topics", "The topics of the manual")
 	return p.String()
 }

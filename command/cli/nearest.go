@@ -66,6 +66,17 @@ func DidYouMean(format string, names []string) string {
 // directly after "waypoint".
 func (t Table) unknownCommand(group, word string) string {
 	prefix := strings.TrimLeft(group+" ", " ")
+	hint := DidYouMean(`"`+prefix+`%s"`, t.Suggest(group, word))
+	if hint == "" && group != "" {
+		hint = "; use one of: " + strings.Join(t.Subcommands(group), ", ")
+	}
+	return fmt.Sprintf("unknown command %q%s", prefix+word, hint)
+}
+
+// Suggest returns the commands below a group, which may be empty, that an unknown word most likely means.
+func (t Table) Suggest(group, word string) []string {
+	prefix := strings.TrimLeft(group+" ", " ")
+	var known []string   // the commands that other tools call by the word
 	var members []string // the commands directly below the group
 	var deeper []string  // commands further below that end with the word, such as "config set" for "set"
 	for _, e := range t {
@@ -73,21 +84,22 @@ func (t Table) unknownCommand(group, word string) string {
 		if !inGroup || e.Hidden {
 			continue
 		}
+		if group == "" && slices.Contains(e.SuggestFor, word) {
+			known = append(known, member)
+		}
 		if !strings.Contains(member, " ") {
 			members = append(members, member)
 		} else if strings.HasSuffix(member, " "+word) {
 			deeper = append(deeper, member)
 		}
 	}
-	meant := deeper
-	if len(meant) == 0 {
-		meant = Nearest(word, members)
+	switch {
+	case len(known) > 0:
+		return known
+	case len(deeper) > 0:
+		return deeper
 	}
-	hint := DidYouMean(`"`+prefix+`%s"`, meant)
-	if hint == "" && group != "" {
-		hint = "; use one of: " + strings.Join(members, ", ")
-	}
-	return fmt.Sprintf("unknown command %q%s", prefix+word, hint)
+	return Nearest(word, members)
 }
 
 // explainFlags turns an error of package flag into a usage error. For an unknown flag, it suggests flags with similar

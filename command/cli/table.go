@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	mcli "github.com/mitchellh/cli"
@@ -15,17 +16,20 @@ import (
 type Table []Entry
 
 // Run runs the command line args, without the program's name, and returns the exit code of the process: one of the
-// Exit constants, or the code that the command asks for, as "exec" does with that of the remote command.
-func (t Table) Run(ctx context.Context, env *Env, args []string) int {
+// Exit constants, or the code that the command asks for, as "exec" does with that of the remote command. Without a
+// command, it prints the overview.
+func (t Table) Run(ctx context.Context, env *Env, args []string, overview ...Section) int {
 	c := mcli.NewCLI("waypoint", "waypoint "+output.Build(version.Build()))
 	c.Args = args
 	c.HelpWriter = env.Stdout
 	c.ErrorWriter = env.Stderr
-	c.HelpFunc = func(map[string]mcli.CommandFactory) string { return strings.TrimRight(t.overview(), "\n") }
+	c.HelpFunc = func(map[string]mcli.CommandFactory) string { return t.overview(overview) }
 	c.Commands = make(map[string]mcli.CommandFactory, len(t))
 	for _, e := range t {
 		c.Commands[e.Name] = func() (mcli.Command, error) {
-			return &adapter{ctx: ctx, env: env, table: t, name: e.Name, aliases: e.aliasNames(), cmd: e.New()}, nil
+			return &adapter{
+				ctx: ctx, env: env, table: t, name: e.Name, aliases: e.aliasNames(), topic: e.Topic, cmd: e.New(),
+			}, nil
 		}
 		for _, alias := range e.aliasNames() {
 			c.Commands[alias] = c.Commands[e.Name]
@@ -56,7 +60,7 @@ func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done 
 		return 0, false
 	}
 	if len(args) == 0 {
-		fmt.Fprint(env.Stdout, t.overview())
+		fmt.Fprintln(env.Stdout, c.HelpFunc(nil))
 		return ExitSuccess, true
 	}
 	if first := args[0]; strings.HasPrefix(first, "-") {
@@ -72,7 +76,7 @@ func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done 
 		return ExitUsage, true
 	}
 	if _, ok := c.Commands[c.Subcommand()]; !ok {
-		fmt.Fprintf(env.Stderr, "Error: %s\n\nSee \"waypoint -h\".\n", t.unknownCommand("", args[0]))
+		fmt.Fprintf(env.Stderr, "Error: %s\n\nSee \"waypoint help all\".\n", t.unknownCommand("", args[0]))
 		return ExitUsage, true
 	}
 	return 0, false
@@ -81,13 +85,27 @@ func (t Table) checkUsage(c *mcli.CLI, env *Env, args []string) (code int, done 
 // Entry is one command in the table.
 type Entry struct {
 	Name    string // the words of the command, such as "config set"
-	Heading string // under which the overview lists the command; if it is empty, the overview leaves the command out
+	Heading string // under which List has the command; if it is empty, that of the entry before applies
 	New     func() *Command
 
 	Aliases []string // other words in place of the last word of Name
 	Hidden  bool     // only programs run the command, so lists of commands and completion leave it out
 	// Superseded is true if another command does the same better. The help of its group then leaves it out.
 	Superseded bool
+	// SuggestFor has words that are no commands, and for which the error suggests this command.
+	SuggestFor []string
+	// Topic has the arguments of "waypoint help" that show the guide to the command. It may be empty.
+	Topic string
+}
+
+// Find returns the command with this name or alias.
+func (t Table) Find(name string) (Entry, bool) {
+	for _, e := range t {
+		if e.Name == name || slices.Contains(e.aliasNames(), name) {
+			return e, true
+		}
+	}
+	return Entry{}, false
 }
 
 // aliasNames returns the other names of the command, with all their words.

@@ -99,7 +99,8 @@ confirmed writes serves again. For any other database, and for a volume whose wr
 that bring them back.
 
 It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
-undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add".
+undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add". If no server is left,
+use the recovery file instead: "waypoint machine init -restore=FILE".
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine recover root@a`,

@@ -20,12 +20,12 @@ then be unavailable until enough voters are back. If the node is the leader, it 
 Use -compromised if somebody else may have the node's data directory, or was root on its machine: only this
 shuts them out. It lists who pins the certificate authority, and asks for confirmation. After the removal, the
 leader replaces the root key, the keys that it encrypts, and the certificate authority, while everything runs.
-All other nodes must be up for that. Then follow docs/operations/security.md: whoever had the data directory has
+All other nodes must be up for that. Then follow "waypoint help security": whoever had the data directory has
 read the configuration too.`
 
 const compromisedNext = `
 The leader is replacing all keys. "waypoint operator ca list" shows when it is done. Until then the node's keys
-still work, so turn its machine off now. docs/operations/security.md says which passwords and tokens to replace.
+still work, so turn its machine off now. "waypoint help security" says which passwords and tokens to replace.
 `
 
 // RaftRemovePeerCommand returns the command "operator raft remove-peer".

@@ -143,6 +143,12 @@ func bans() []ban {
 		{"* -agent -cmd -command -runner -test", "agent command runner", "processes use the parts, not the other way around"},
 		{serverParts, "agent" + notServerParts + "command runner", "a server uses its parts, not the other way around"},
 		{"runner", "agent command", "a runner is a process of its own"},
+		{
+			"* -command command/agentfile command/cli command/contexts command/daemon command/machine command/manual " +
+				"command/oldhost command/operator command/output command/rehearsal command/template",
+			"docs",
+			"each change to a page compiles its importers again",
+		},
 		{"* -cmd -entrypoint -test", "entrypoint", "the entrypoint is a program of its own"},
 		{"* -rpc/rpctest -scripts -test", "internal/git/gittest internal/protofuzz internal/wait machine/btrfs/btrfstest rpc/rpctest test", "it is for tests"},
 	}

@@ -1,0 +1,120 @@
+package command
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/command/cli"
+	"waypoint/command/manual"
+	"waypoint/docs"
+	"waypoint/errs"
+)
+
+// maxMatches is how many results a search prints.
+const maxMatches = 15
+
+const connectionHelp = `Without these flags, a command uses the context that "waypoint machine init" or
+"waypoint login" has saved. ` + cli.EnvironmentHelp
+
+func loadManual() (*manual.Manual, error) {
+	m, err := manual.Load(docs.Pages(), helpWords())
+	if err != nil {
+		return nil, err
+	}
+	m.Add("reference/flags.md", flagsPage())
+	return m, nil
+}
+
+// flagsPage returns the page about the flags that the help of a command only names.
+func flagsPage() string {
+	f := cli.NewFlags()
+	newProjectJobFlags(f)
+	section := func(group, text string) string {
+		return fmt.Sprintf("## %s\n\n%s\n\n```\n%s```\n\n", group, text, f.GroupHelp(group))
+	}
+	return "# Flags that many commands share\n\n" +
+		section(cli.ConnectionGroup, connectionHelp) +
+		section(cli.RunnerGroup, placeHelp) +
+		section(cli.LoggingGroup, "A runner inside the command writes its own log to standard error.")
+}
+
+// showTopic prints the topic that args name, or without args the list of topics.
+func showTopic(env *cli.Env, args []string) error {
+	m, err := loadManual()
+	if err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		_, err := fmt.Fprint(env.Stdout, listTopics(m))
+		return err
+	}
+	topic, ok := m.Find(args[0])
+	if !ok {
+		return unknownTopic(m, args[0])
+	}
+	if err := cli.NoArgs(args[1:]); err != nil {
+		return err
+	}
+	_, err = fmt.Fprint(env.Stdout, m.Text(topic))
+	return err
+}
+
+func unknownTopic(m *manual.Manual, word string) error {
+	meant := slices.Concat(commands().Suggest("", word), cli.Nearest(word, m.Names()))
+	hint := cli.DidYouMean(`"waypoint help %s"`, slices.Compact(meant))
+	if hint == "" {
+		hint = `; try "waypoint help -search WORD"`
+	}
+	return cli.Usagef("unknown command or topic %q%s", word, hint)
+}
+
+func listTopics(m *manual.Manual) string {
+	var b strings.Builder
+	for _, part := range []struct{ folder, heading string }{
+		{".", "Start"}, {"guides", "Apps and data"}, {"operations", "Machines"}, {"reference", "Reference"},
+	} {
+		b.WriteString(part.heading + "\n")
+		for _, topic := range m.Topics {
+			if topic.Folder == part.folder {
+				fmt.Fprintf(&b, "  %-32s %s\n", m.Command(topic), topic.Title)
+			}
+		}
+		b.WriteString("\n")
+	}
+	return b.String() + "Search all topics and commands: waypoint help -search WORD\n"
+}
+
+func searchHelp(env *cli.Env, query string) error {
+	if query == "" {
+		return cli.Usagef("-search needs a word")
+	}
+	m, err := loadManual()
+	if err != nil {
+		return err
+	}
+	var sections []manual.Section
+	for _, topic := range m.Topics {
+		sections = append(sections, m.Sections(topic)...)
+	}
+	for _, e := range commands() {
+		if !e.Hidden {
+			c := e.New()
+			sections = append(sections,
+				manual.Section{Command: "waypoint help " + e.Name, Heading: c.Synopsis, Text: c.HelpText(e.Name)})
+		}
+	}
+	matches := manual.Search(sections, query)
+	if len(matches) == 0 {
+		return errs.New(errs.NotFound, `no topic or command mentions %q: try other words, or "waypoint help topics"`, query)
+	}
+	var b strings.Builder
+	for _, match := range matches[:min(len(matches), maxMatches)] {
+		fmt.Fprintf(&b, "%s: %s\n    %s\n", match.Command, match.Heading, match.Line)
+	}
+	if len(matches) > maxMatches {
+		fmt.Fprintf(&b, "\nThese are the best %d of %d matches. Add a word to get fewer.\n", maxMatches, len(matches))
+	}
+	_, err = fmt.Fprint(env.Stdout, b.String())
+	return err
+}
