@@ -246,7 +246,7 @@ func (s *Service) countersProblem(tornFile string) string {
 	}
 	if tornFile != "" {
 		return fmt.Sprintf(`btrfs has counted errors, probably from an app's direct writes: check the file %.300q, `+
-			`and see "waypoint help -search O_DIRECT"`, tornFile)
+			`and see "Direct writes" in "waypoint help volumes"`, tornFile)
 	}
 	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -k" and check the disk, `+
 		`then run "btrfs device stats --reset %s"`, s.cfg.Store.Dir)

@@ -136,7 +136,7 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 			`give the new machine another host name, or run "waypoint machine remove %[1]s" first`, req.Name)
 	case !p.Alive && c.HasSwarm() && c.Manager(req.Name) == nil:
 		return errs.New(errs.Conflict, `no other machine manages the swarm: see "waypoint runner list". `+
-			`If its managers are lost, first recover the swarm as "waypoint help by-hand" says`)
+			`If its managers are lost, follow "Lost machines" in "waypoint help machines" first`)
 	case p.Server == nil:
 		return nil
 	}

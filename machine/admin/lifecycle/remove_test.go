@@ -125,7 +125,7 @@ func TestRemovalOfAMachineThatIsOff(t *testing.T) {
 		"its runner is not missed yet": {func(c *Cluster) { c.Member("c").Gossip = "dead" }, replace, []string{
 			"Remove c", "Set up c.", "!Drain",
 		}},
-		"the only manager": {off(func(c *Cluster) { c.Runners = c.Runners[2:] }), replace, []string{"refused", "waypoint help by-hand"}},
+		"the only manager": {off(func(c *Cluster) { c.Runners = c.Runners[2:] }), replace, []string{"refused", "waypoint help machines"}},
 	})
 }
 

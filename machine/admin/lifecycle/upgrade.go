@@ -178,7 +178,7 @@ func (u Upgrade) WayBack(c *Cluster, target *versionpb.Build, restore string) st
 		isOlder := protocol.CompareReleases(m.GetNode().GetBuild().GetRelease(), target.GetRelease()) < 0
 		return isOlder && m.GetNode().GetId() != u.Server.GetNode().GetId()
 	})
-	const replace = `replace the server as "waypoint help recovery" says`
+	const replace = `replace the server as "Replacing a lost node" in "waypoint help recovery" says`
 	const refusal = `If the server then says "cannot use the state of the newer release", `
 	switch {
 	case hasStarted && olderRuns:

@@ -124,7 +124,7 @@ func (p *Plan) notes(s *survey) (notes []string) {
 	note(!settled && !p.swarm, `The runners use no swarm, and stay that way. See "waypoint help by-hand".`)
 	note(!settled && p.swarm && !p.mesh() && s.wishes.Network != p.network,
 		"The existing swarm keeps its addresses, so the traffic between its containers is not encrypted. "+
-			`"waypoint help machines" says how to move it to the private network.`)
+			`"waypoint help by-hand" says how to move it to the private network.`)
 	note(p.MovesSwarm, "The apps stay down until you have run the commands below. Databases, volumes, images and "+
 		"configuration are kept. Earlier deployments cannot be rolled back to, and services, networks and secrets "+
 		"that you have created in the swarm yourself are lost.")

@@ -28,7 +28,7 @@ func (p *Plan) networkNotes(s *survey, m *Machine) (notes []string) {
 		isInUse := change.old == m.Addr || change.old == hostOf(f.data.addresses.Self.Addr)
 		note(isInUse && isPublic(change.old) && !slices.Contains(f.addrs(), change.old),
 			`The other machines still look for %s at %s. If that address is gone, `+
-				`see "waypoint help recovery".`, m.Name, change.old)
+				`follow "New addresses" in "waypoint help recovery".`, m.Name, change.old)
 	}
 
 	for _, pool := range s.swarmPools() {

@@ -51,7 +51,7 @@ func (s *scan) checkNetwork(m *inventory.Machine) {
 		Title:   "The network of machine " + m.Name + " is impaired",
 		Detail:  strings.Join(found, "; "),
 		Impact:  "Some connections of its containers fail.",
-		Remedy:  `see "waypoint help machines"`,
+		Remedy:  `see "When something is wrong" in "waypoint help machines"`,
 		Hold:    hold,
 
 		adminOnly: true,
