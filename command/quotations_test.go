@@ -24,17 +24,19 @@ var (
 	// typedCommand matches a command that begins a line, or follows a prompt, a colon or an operator of the shell.
 	typedCommand = regexp.MustCompile("(?m)(?:^\\s*|[$:|&] +|\\$\\(|sudo )waypoint ([a-z][^`\n]*)")
 	// shortCommand matches a code span that may be a command without the program's name.
-	shortCommand = regexp.MustCompile("[\\s(\\[]`([a-z-]+\\s[a-z-][^`]*)`")
-	quotedValue  = regexp.MustCompile(`"[^"]*"|'[^']*'|\$\([^)]*\)`)
-	commandEnd   = regexp.MustCompile(`\s(?:--|[|&#<>]+)\s|[;()"\\]|[,.:](?:\s|$)`)
-	plainWord    = regexp.MustCompile(`^[a-z][a-z-]*$`)
-	flagWord     = regexp.MustCompile(`^\[?--?([a-z][a-z0-9-]*)(?:[=\]]|$)`)
-	pagePath     = regexp.MustCompile(`docs/[a-z/-]+\.md`)
+	shortCommand  = regexp.MustCompile("[\\s(\\[]`([a-z-]+\\s[a-z-][^`]*)`")
+	quotedValue   = regexp.MustCompile(`"[^"]*"|'[^']*'|\$\([^)]*\)`)
+	commandEnd    = regexp.MustCompile(`\s(?:--|[|&#<>]+)\s|[;()"\\]|[,.:](?:\s|$)`)
+	plainWord     = regexp.MustCompile(`^[a-z][a-z-]*$`)
+	flagWord      = regexp.MustCompile(`^\[?--?([a-z][a-z0-9-]*)(?:[=\]]|$)`)
+	quotedHeading = regexp.MustCompile(`"([^"]+)" in "waypoint (help [a-z -]+)"`)
+	pagePath      = regexp.MustCompile(`docs/[a-z/-]+\.md`)
 )
 
 // notCommands returns the beginnings of texts that only look like commands of this program, by their files.
 func notCommands() map[string][]string {
 	return map[string][]string{
+		"docs/guides/configuration.md": {"restart queued"},
 		"fsm/state/archive/archive.go": {"archive"},
 		"fsm/state/snapshot.go":        {"snapshot"},
 		"internal/seal/keyring.go":     {"key id"},
@@ -47,11 +49,19 @@ func TestQuotedCommandsAndTopicsExist(t *testing.T) {
 	count := 0
 	for file, texts := range textsForUsers(t) {
 		for _, text := range texts {
+			if !strings.Contains(text, "waypoint") && !strings.Contains(text, ".md") {
+				continue
+			}
 			for _, line := range q.find(text) {
 				count++
 				isExcepted := slices.ContainsFunc(notCommands()[file], func(s string) bool { return strings.HasPrefix(line, s) })
 				if err := q.check(line); err != nil && !isExcepted {
 					t.Errorf("%s quotes %q: %v", file, line, err)
+				}
+			}
+			for _, match := range quotedHeading.FindAllStringSubmatch(text, -1) {
+				if _, page, _ := q.w.Run(strings.Fields(match[2])...); !strings.Contains(page, "\n"+match[1]+"\n-") {
+					t.Errorf("%s names the heading %s, which does not exist", file, match[0])
 				}
 			}
 			// The texts of the state machine change only with the node version.
@@ -144,9 +154,6 @@ type quotations struct {
 }
 
 func (q quotations) find(text string) (lines []string) {
-	if !strings.Contains(text, "waypoint") && !strings.Contains(text, "`") {
-		return nil
-	}
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	for _, pattern := range []*regexp.Regexp{quotedCommand, typedCommand, shortCommand} {
 		for _, match := range pattern.FindAllStringSubmatch(text, -1) {
