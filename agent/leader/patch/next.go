@@ -146,6 +146,12 @@ func (s *step) obstacleToDrain(cluster *machinepb.ListResponse, name string) str
 	if isWeekly && !isPair && !result.GetSurvives() {
 		return result.GetSummary()
 	}
+	// Databases get replicas only with a third machine, so they stop in the window, as they do on a single machine.
+	blockers := check.Blockers(result, name, machinepb.Drain_REASON_REBOOT)
+	isAvoidable := func(f *machinepb.Finding) bool { return f.GetKind() != check.SingleMember }
+	if isWeekly && isPair && len(blockers) > 0 && !slices.ContainsFunc(blockers, isAvoidable) {
+		return ""
+	}
 	return interruption(result, name)
 }
 

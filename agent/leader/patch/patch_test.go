@@ -314,5 +314,6 @@ func TestAWindowPatchesTwoMachinesThatCanBeDrained(t *testing.T) {
 	f.Machine("b", "192.0.2.2")
 	c := clusterOf(t, f)
 	c.listed.Check.Survives = false
+	c.listed.Check.Machines[0].Findings = []*machinepb.Finding{{BlocksDrain: true, Kind: "single-member"}}
 	c.wantPatched("b", "a")
 }
