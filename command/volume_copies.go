@@ -27,6 +27,8 @@ func volumeMoveCommand() *cli.Command {
 	f.String(&request.To, "to", "", f.FromCluster(machineNames),
 		"the `host` that writes next; default: the cluster chooses")
 	f.Bool(&request.AcceptLoss, "accept-loss", "take a copy that may lack confirmed writes, because the writer is lost")
+	var noApps bool
+	f.Bool(&noApps, "no-apps", "wait only for the volume, because its apps must be deployed again")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
@@ -55,6 +57,7 @@ confirmed write. In that case, -accept-loss takes the newest copy that answers. 
 				if err != nil {
 					return err
 				}
+				h.noApps = noApps
 				return h.move(ctx, request, approve)
 			})
 		},

@@ -37,6 +37,7 @@ type handovers struct {
 	cc     cli.Conn
 	sel    *cli.Selection
 	before []*volumepb.Volume // the workspace's volumes when the command began
+	noApps bool               // the command does not wait for the volumes' apps
 }
 
 func newHandovers(
@@ -117,7 +118,7 @@ func (h *handovers) look(
 			waits = append(waits, v.GetName()+": "+problem)
 		}
 	}
-	if len(waits) == 0 {
+	if len(waits) == 0 && !h.noApps {
 		waits, err = h.unreadyApps(ctx, volumes)
 	}
 	return volumes, waits, err

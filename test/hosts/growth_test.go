@@ -65,8 +65,8 @@ func TestTheFirstOfTwoMachinesRebootsAndIsLost(t *testing.T) {
 	verify = visitAll(l, app)
 	l.PowerOff("a")
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead|suspect`, "operator", "members", "-stale") })
-	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@b", approve), 3, "-accept-loss")
-	l.Waypoint("volume", "move", "-project="+app.project, "-accept-loss", approve, "data")
+	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@b", approve), 3, "-no-apps")
+	l.Waypoint("volume", "move", "-project="+app.project, "-accept-loss", "-no-apps", approve, "data")
 	upIn(l, app.project, nil, "-remote", "-force")
 	verify()
 }

@@ -293,7 +293,7 @@ func TestCopiesOutliveTheirMachines(t *testing.T) {
 	move := []string{"waypoint", "volume", "move", "-project=" + app.project, "-accept-loss"}
 	harness.Prints(t, l.Laptop(append(move, "data")...), 2, approve)
 	l.Machine(remaining).Run("! test -e " + copiespb.Path(first.GetId()))
-	l.show(l.Laptop(append(move, approve, "data")...))
+	l.show(l.Laptop(append(move, approve, "-no-apps", "data")...))
 	upIn(l, app.project, nil, "-remote", "-force") // The only manager of the swarm is lost too.
 	visitAll(l, app)()
 

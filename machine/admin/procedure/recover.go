@@ -211,11 +211,16 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 	if err != nil {
 		return err
 	}
+	stranded := c.StrandedVolumes()
+	r.todos = append(r.todos, stranded...)
 	if r.newSwarm {
+		// The volumes come back first, and the new swarm has no apps until the deployments that follow.
+		for _, todo := range stranded {
+			todo.Commands[0] += " -no-apps"
+		}
 		r.todos = append(r.todos, c.Redeployments()...)
 		plan.Repairs = nil // Only a deployment moves a database into another swarm.
 	}
-	r.todos = append(r.todos, c.StrandedVolumes()...)
 	return r.restoreData(ctx, plan.Moves, plan.Repairs)
 }
 
