@@ -86,7 +86,13 @@ func (t trial) begin(ctx context.Context, machines []Machine) (members []*member
 	calls.Wait()
 	const begin = linkpb.TrialRequest_STEP_BEGIN
 	for _, m := range members {
-		m.ask(&linkpb.TrialRequest{Step: begin, Id: t.id}, queueLimit)
+		request := &linkpb.TrialRequest{Step: begin, Id: t.id}
+		m.ask(request, queueLimit)
+		if m.stream != nil && errs.Is(m.err, errs.Unavailable) {
+			// An idle connection from before the machine's power cut fails only when it is used.
+			m.err = m.connect(ctx)
+			m.ask(request, queueLimit)
+		}
 		silence := fmt.Sprintf("its machine service does not answer at %d/tcp", link.Port)
 		switch {
 		case m.err == nil:

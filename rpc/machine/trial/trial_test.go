@@ -90,3 +90,17 @@ func TestAnOldMachineIsSkippedAndASilentOneFails(t *testing.T) {
 		}
 	}
 }
+
+func TestAConnectionFromBeforeARebootIsMadeAgain(t *testing.T) {
+	connections := []*service{{err: status.Error(codes.Unavailable, "connection reset by peer")}, {}}
+	connect := func() (linkpb.LinkServiceClient, error) {
+		next := connections[0]
+		connections = connections[1:]
+		return next, nil
+	}
+	result := &machinepb.TrialResult{}
+	Run(t.Context(), []Machine{{Name: "a", Connect: connect}}, result, func(string) {})
+	if !result.GetPassed() || len(result.GetTried()) != 1 {
+		t.Errorf("got %v", result)
+	}
+}
