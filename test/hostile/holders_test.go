@@ -3,6 +3,7 @@ package hostile
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -56,6 +57,10 @@ func (n *nodes) holders(t *testing.T, victim *app) []holder {
 	}
 	runner := create(&authpb.CreateTokenRequest{Kind: authpb.TokenKind_TOKEN_KIND_RUNNER})
 	return append(list, holder{"runner", runner}, holder{"job", n.job(t, runner, victim)}, holder{"entrypoint", victim.token})
+}
+
+func tokenOf(holders []holder, name string) string {
+	return holders[slices.IndexFunc(holders, func(h holder) bool { return h.name == name })].token
 }
 
 // job has a runner take a job of the app, and returns the job's credential.
@@ -124,8 +129,7 @@ func everyMethod(ctx context.Context, conn *grpc.ClientConn, first int, count *a
 // openCalls lets somebody follow the log of an app with as many calls as the node takes.
 func openCalls(t *testing.T, n *nodes) {
 	victim := n.deployIn("watched")
-	hostile := n.holders(t, victim)[0]
-	ctx, cancel := context.WithCancel(with(t.Context(), hostile.token))
+	ctx, cancel := context.WithCancel(with(t.Context(), tokenOf(n.holders(t, victim), "viewer")))
 	defer cancel()
 	conns := []*grpc.ClientConn{n.plain(t, n.Addrs[0]), n.plain(t, n.Addrs[0])}
 	var refused atomic.Int64
@@ -151,7 +155,7 @@ func openCalls(t *testing.T, n *nodes) {
 // can be deleted.
 func fillState(t *testing.T, n *nodes) {
 	a := n.deployIn("filled")
-	ctx := with(t.Context(), n.holders(t, a)[1].token)
+	ctx := with(t.Context(), tokenOf(n.holders(t, a), "developer"))
 	conn := n.plain(t, n.Addrs[0])
 	set := func(change func(*configpb.Change)) error {
 		request := &configpb.SetRequest{}
