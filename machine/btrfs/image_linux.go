@@ -171,15 +171,27 @@ func makeImage(ctx context.Context, cfg Config) error {
 	return atomicfile.SyncDir(dir)
 }
 
+// formatOptions returns the options of mkfs.btrfs for a machine whose memory has pages of a size in bytes.
+//
+// A commit writes each changed node of the metadata whole, so small nodes save much of what a round writes. Not all
+// kernels mount a file system whose nodes are smaller than a page, so other machines keep the program's default.
+func formatOptions(pageSize int) []string {
+	options := []string{"--quiet", "--nodiscard", "--metadata=dup", "--label=waypoint"}
+	if pageSize == smallNode {
+		options = append(options, fmt.Sprintf("--nodesize=%d", smallNode))
+	}
+	return options
+}
+
 // formatAttempts is how often mkfs.btrfs may run for one image.
 const formatAttempts = 5
 
 // format runs mkfs.btrfs on a file. Before it writes, the program looks at all mounted loop devices, and gives up if
 // one of them is detached at that moment. Only its message tells, and it then runs again.
 func format(ctx context.Context, mkfs, file string) error {
+	args := append(formatOptions(os.Getpagesize()), file)
 	for attempt := 1; ; attempt++ {
-		cmd := exec.CommandContext(ctx, mkfs, "--quiet", "--nodiscard", "--metadata=dup", "--label=waypoint", file)
-		output, err := cmd.CombinedOutput()
+		output, err := exec.CommandContext(ctx, mkfs, args...).CombinedOutput()
 		if err == nil {
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"waypoint/test/must"
@@ -33,6 +34,14 @@ echo >>"$image"
 		must.NoError(t, err)
 		if len(lines) != test.runs || (failure == nil) != (test.runs > test.failures) {
 			t.Errorf("%+v: the program ran %d times, with the result %v", test, len(lines), failure)
+		}
+	}
+}
+
+func TestNodesAreNeverSmallerThanAPage(t *testing.T) {
+	for pageSize, want := range map[int]bool{4 << 10: true, 16 << 10: false, 64 << 10: false} {
+		if options := formatOptions(pageSize); slices.Contains(options, "--nodesize=4096") != want {
+			t.Errorf("with pages of %d bytes, the options are %q", pageSize, options)
 		}
 	}
 }
