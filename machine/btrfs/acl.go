@@ -1,40 +1,37 @@
 package btrfs
 
 import (
-	"context"
 	"slices"
+
+	"waypoint/internal/sendstream"
 )
 
-// A stream makes each new file in the top directory, and then moves it to its place. The file would inherit the default
-// ACL of the top directory on that way. So that directory has no default ACL until the stream ends.
-
-// defaultACLAttribute is the extended attribute of a directory with the ACL that new files in it get.
-const defaultACLAttribute = "system.posix_acl_default"
+// This file keeps "btrfs receive" from passing on the default ACL of the top directory. See sendstream.DefaultACLXattr.
 
 // suspendTopACL removes the default ACL that the new snapshot has from its parent.
-func (in *reception) suspendTopACL(ctx context.Context) error {
+func (in *reception) suspendTopACL() error {
 	if in.topACL == nil {
 		return nil
 	}
-	return in.write(ctx, topACLCommand(cmdRemoveXattr))
+	return in.write(topACLCommand(sendstream.CmdRemoveXattr))
 }
 
 // deferTopACL takes a command that sets or removes an attribute, and reports whether it keeps that for the end.
-func (in *reception) deferTopACL(c command) bool {
-	if c.text(attrPath) != "" || c.text(attrXattrName) != defaultACLAttribute {
+func (in *reception) deferTopACL(c sendstream.Command) bool {
+	if c.Text(sendstream.AttrPath) != "" || c.Text(sendstream.AttrXattrName) != sendstream.DefaultACLXattr {
 		return false
 	}
-	in.topACL = slices.Clone(c.get(attrXattrData))
+	in.topACL = slices.Clone(c.Get(sendstream.AttrXattrData))
 	return true
 }
 
-func (in *reception) restoreTopACL(ctx context.Context) error {
+func (in *reception) restoreTopACL() error {
 	if in.topACL == nil {
 		return nil
 	}
-	return in.write(ctx, topACLCommand(cmdSetXattr).with(attrXattrData, in.topACL))
+	return in.write(topACLCommand(sendstream.CmdSetXattr).With(sendstream.AttrXattrData, in.topACL))
 }
 
-func topACLCommand(kind uint16) command {
-	return command{kind, []attribute{{attrPath, nil}, {attrXattrName, []byte(defaultACLAttribute)}}}
+func topACLCommand(kind uint16) sendstream.Command {
+	return sendstream.Command{Kind: kind}.With(sendstream.AttrPath, nil).With(sendstream.AttrXattrName, []byte(sendstream.DefaultACLXattr))
 }

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"waypoint/internal/sendstream"
 )
 
 // amender passes on the kernel's stream for a snapshot, with corrections that it reads from that snapshot.
@@ -17,7 +19,7 @@ type amender struct {
 	parent     uint64   // the ID of the parent, or 0
 	parentRoot *os.Root // nil without a parent
 	// outline has all commands of the stream, if they fit into memory.
-	outline       []command
+	outline       []sendstream.Command
 	identities    identities // of the snapshot and its parent
 	files         salvager
 	buffer        []byte // for the data of one command
@@ -30,12 +32,12 @@ type amender struct {
 	chowned string // the path of the last command, if that has changed an owner
 }
 
-func (a *amender) pass(ctx context.Context, c command) error {
+func (a *amender) pass(ctx context.Context, c sendstream.Command) error {
 	if hasLongPath(c) {
 		return syscall.ENAMETOOLONG
 	}
 	// A change of the owner clears the setuid and setgid bits, but the kernel sends a mode only if that has changed.
-	if a.chowned != "" && c.kind != cmdChmod {
+	if a.chowned != "" && c.Kind != sendstream.CmdChmod {
 		if err := a.restoreMode(ctx, a.chowned); err != nil {
 			return err
 		}
@@ -43,19 +45,19 @@ func (a *amender) pass(ctx context.Context, c command) error {
 	a.chowned = ""
 	a.passed.count(c)
 	switch {
-	case c.kind == cmdChown && a.parent != 0:
-		a.chowned = c.text(attrPath)
-	case c.kind == cmdClone:
+	case c.Kind == sendstream.CmdChown && a.parent != 0:
+		a.chowned = c.Text(sendstream.AttrPath)
+	case c.Kind == sendstream.CmdClone:
 		return a.passClone(ctx, c)
-	case c.kind == cmdUpdateExtent:
+	case c.Kind == sendstream.CmdUpdateExtent:
 		return a.replaceByData(ctx, c)
 	}
 	return a.out.write(a.identities.translate(c))
 }
 
-func (a *amender) passClone(ctx context.Context, c command) error {
+func (a *amender) passClone(ctx context.Context, c sendstream.Command) error {
 	mayClone := !a.withoutClones
-	if mayClone && c.uuid(attrCloneUUID) != a.own {
+	if mayClone && c.UUID(sendstream.AttrCloneUUID) != a.own {
 		var err error
 		mayClone, err = a.isWrittenInBoth(ctx, c)
 		if err != nil {
@@ -63,7 +65,7 @@ func (a *amender) passClone(ctx context.Context, c command) error {
 		}
 	}
 	if !mayClone {
-		return a.replaceByData(ctx, c.with(attrSize, c.get(attrCloneSize)))
+		return a.replaceByData(ctx, c.With(sendstream.AttrSize, c.Get(sendstream.AttrCloneSize)))
 	}
 	return a.out.write(a.identities.translate(c))
 }
@@ -72,16 +74,16 @@ func (a *amender) passClone(ctx context.Context, c command) error {
 //
 // A write that begins before a snapshot and ends after it fills a preallocated block in place. That snapshot still reads
 // zeros there, and the next one reads the data. The kernel sees only that they share the block, and sends a clone.
-func (a *amender) isWrittenInBoth(ctx context.Context, c command) (bool, error) {
-	isWritten, err := hasData(a.parentRoot, c.text(attrClonePath), c.number(attrCloneOffset))
+func (a *amender) isWrittenInBoth(ctx context.Context, c sendstream.Command) (bool, error) {
+	isWritten, err := hasData(a.parentRoot, c.Text(sendstream.AttrClonePath), c.Number(sendstream.AttrCloneOffset))
 	if !isWritten || err != nil {
 		return false, err
 	}
-	name, err := a.find(ctx, c.text(attrPath))
+	name, err := a.find(ctx, c.Text(sendstream.AttrPath))
 	if err != nil {
 		return false, err
 	}
-	return hasData(a.root, name, c.number(attrOffset))
+	return hasData(a.root, name, c.Number(sendstream.AttrOffset))
 }
 
 // hasData reports whether a file has neither a hole nor only preallocated room at an offset.
@@ -104,12 +106,12 @@ func (a *amender) restoreMode(ctx context.Context, path string) error {
 		return err
 	}
 	mode := binary.LittleEndian.AppendUint64(nil, uint64(inodeOf(info).permissions))
-	return a.out.write(command{cmdChmod, []attribute{{attrPath, []byte(path)}, {attrMode, mode}}})
+	return a.out.write(sendstream.Command{Kind: sendstream.CmdChmod}.With(sendstream.AttrPath, []byte(path)).With(sendstream.AttrMode, mode))
 }
 
 // replaceByData writes the data of which a command has only the place.
-func (a *amender) replaceByData(ctx context.Context, c command) error {
-	name, err := a.find(ctx, c.text(attrPath))
+func (a *amender) replaceByData(ctx context.Context, c sendstream.Command) error {
+	name, err := a.find(ctx, c.Text(sendstream.AttrPath))
 	if err != nil {
 		return err
 	}
@@ -131,11 +133,11 @@ func (a *amender) find(ctx context.Context, path string) (string, error) {
 }
 
 func (a *amender) readMoves(ctx context.Context) error {
-	var commands []command
+	var commands []sendstream.Command
 	var counter moveCounter
-	collect := func(c command) error {
+	collect := func(c sendstream.Command) error {
 		if counter.count(c) {
-			commands = append(commands, c.clone())
+			commands = append(commands, c.Clone())
 		}
 		return nil
 	}
@@ -159,14 +161,14 @@ type moveCounter struct {
 }
 
 // count reports whether the next command of a stream counts.
-func (m *moveCounter) count(c command) bool {
-	counts := c.kind == cmdUnlink || c.kind == cmdRename && c.text(attrPath) != m.made
+func (m *moveCounter) count(c sendstream.Command) bool {
+	counts := c.Kind == sendstream.CmdUnlink || c.Kind == sendstream.CmdRename && c.Text(sendstream.AttrPath) != m.made
 	if counts {
 		m.total++
 	}
 	m.made = ""
-	if c.kind == cmdMakeFile {
-		m.made = c.text(attrPath)
+	if c.Kind == sendstream.CmdMakeFile {
+		m.made = c.Text(sendstream.AttrPath)
 	}
 	return counts
 }

@@ -1,15 +1,11 @@
 package btrfs
 
 import (
-	"bytes"
-	"encoding/binary"
-	"errors"
-	"io"
 	"math/rand/v2"
 	"testing"
 
-	"waypoint/errs"
 	"waypoint/internal/diskspace"
+	"waypoint/internal/sendstream"
 )
 
 func TestAnImageLeavesRoomOnItsHost(t *testing.T) {
@@ -45,22 +41,24 @@ func TestVersionsAreCompared(t *testing.T) {
 }
 
 func TestAnOutlineFollowsRenames(t *testing.T) {
-	at := func(kind uint16, path string) command { return command{kind, []attribute{{attrPath, []byte(path)}}} }
-	rename := func(from, to string) command { return at(cmdRename, from).with(attrPathTo, []byte(to)) }
+	at := commandAt
+	rename := func(from, to string) sendstream.Command {
+		return at(sendstream.CmdRename, from).With(sendstream.AttrPathTo, []byte(to))
+	}
 	for name, c := range map[string]struct {
-		later []command
+		later []sendstream.Command
 		want  string // empty if there is no outline
 	}{
 		"no rename":           {nil, "a/b/file"},
-		"the file":            {[]command{rename("a/b/file", "c")}, "c"},
-		"directories":         {[]command{rename("a/b", "o1"), rename("a", "x"), rename("o1", "x/y")}, "x/y/file"},
-		"a similar name":      {[]command{rename("a/b/fil", "c"), at(cmdUnlink, "a/b/file2")}, "a/b/file"},
-		"a name that is used": {[]command{rename("a", "x"), rename("y", "a"), at(cmdUnlink, "a/b/file")}, "x/b/file"},
-		"a removed name":      {[]command{at(cmdUnlink, "a/b/file")}, ""},
-		"a replaced name":     {[]command{rename("c", "a/b/file")}, ""},
+		"the file":            {[]sendstream.Command{rename("a/b/file", "c")}, "c"},
+		"directories":         {[]sendstream.Command{rename("a/b", "o1"), rename("a", "x"), rename("o1", "x/y")}, "x/y/file"},
+		"a similar name":      {[]sendstream.Command{rename("a/b/fil", "c"), at(sendstream.CmdUnlink, "a/b/file2")}, "a/b/file"},
+		"a name that is used": {[]sendstream.Command{rename("a", "x"), rename("y", "a"), at(sendstream.CmdUnlink, "a/b/file")}, "x/b/file"},
+		"a removed name":      {[]sendstream.Command{at(sendstream.CmdUnlink, "a/b/file")}, ""},
+		"a replaced name":     {[]sendstream.Command{rename("c", "a/b/file")}, ""},
 	} {
 		var got string
-		o := newOutline(append([]command{rename("a", "earlier"), at(cmdUpdateExtent, "a/b/file")}, c.later...))
+		o := newOutline(append([]sendstream.Command{rename("a", "earlier"), at(sendstream.CmdUpdateExtent, "a/b/file")}, c.later...))
 		if o != nil {
 			got = o.files[1]
 		}
@@ -68,30 +66,4 @@ func TestAnOutlineFollowsRenames(t *testing.T) {
 			t.Errorf("%s: the file is %q, want %q", name, got, c.want)
 		}
 	}
-}
-
-func FuzzStream(f *testing.F) {
-	f.Add(StreamThatWrites("a", "b", "c")[len(streamHeader):])
-	f.Add(encode(holeCommand("a", 1, 2), command{kind: cmdEnd})[len(streamHeader):])
-	f.Add([]byte("\xff\xff\xff\xff\x0f\x00\x00\x00\x00\x00"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		// The second stream has the data as attributes under a right checksum, which the fuzzer would not find.
-		sealed := binary.LittleEndian.AppendUint32(nil, uint32(len(data)))
-		sealed = append(append(sealed, cmdEnd, 0, 0, 0, 0, 0), data...)
-		binary.LittleEndian.PutUint32(sealed[6:], checksum(sealed))
-		for _, body := range [][]byte{data, sealed} {
-			stream := append([]byte(streamHeader), body...)
-			var commands []command
-			err := readStream(bytes.NewReader(stream), func(c command) error {
-				commands = append(commands, c.clone())
-				return nil
-			})
-			if err != nil && !errs.Is(err, errs.Invalid) && !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Fatalf("the error %v has no known kind", err)
-			}
-			if err == nil && !bytes.HasPrefix(stream, encode(commands...)) {
-				t.Fatalf("%q is written differently", stream)
-			}
-		}
-	})
 }

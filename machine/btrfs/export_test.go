@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"io"
 	"slices"
+
+	"waypoint/internal/sendstream"
 )
 
 // FlushesOne reports whether the store can flush a single subvolume.
@@ -29,37 +31,37 @@ func (s *Store) Transaction() (uint64, error) { return commit(s.top) }
 // ForgedStreams returns streams that begin like a real one, and that each use path in another way. The regular file
 // "file" must exist.
 func ForgedStreams(real []byte, path string) (streams [][]byte) {
-	var first command
-	_ = readStream(bytes.NewReader(real), func(c command) error {
-		first = c.clone()
+	var first sendstream.Command
+	_ = sendstream.Read(bytes.NewReader(real), func(c sendstream.Command) error {
+		first = c.Clone()
 		return io.EOF
 	})
-	at, number, time := attribute{attrPath, []byte(path)}, make([]byte, 8), make([]byte, 12)
+	number, time := make([]byte, 8), make([]byte, 12)
 	nobody := binary.LittleEndian.AppendUint64(nil, 65534)
-	for _, c := range []command{
-		writeCommand(path, 0, []byte("lost")),
-		holeCommand(path, 0, blockSize),
-		{cmdTruncate, []attribute{at, {attrSize, number}}},
-		{cmdChmod, []attribute{at, {attrMode, number}}},
-		{cmdChown, []attribute{at, {attrOwner, nobody}, {attrGroup, nobody}}},
-		{cmdTimes, []attribute{at, {attrAccessTime, time}, {attrModifyTime, time}}},
-		{cmdMakeFile, []attribute{{attrPath, []byte(path + ".new")}}},
-		{cmdMakeDir, []attribute{{attrPath, []byte(path + ".new")}}},
-		{cmdRename, []attribute{at, {attrPathTo, []byte("stolen")}}},
-		{cmdRename, []attribute{{attrPath, []byte("file")}, {attrPathTo, []byte(path)}}},
-		{cmdLink, []attribute{{attrPath, []byte("stolen")}, {attrPathLink, []byte(path)}}},
-		{cmdUnlink, []attribute{at}},
+	for _, c := range []sendstream.Command{
+		sendstream.WriteCommand(path, 0, []byte("lost")),
+		sendstream.HoleCommand(path, 0, blockSize),
+		commandAt(sendstream.CmdTruncate, path).With(sendstream.AttrSize, number),
+		commandAt(sendstream.CmdChmod, path).With(sendstream.AttrMode, number),
+		commandAt(sendstream.CmdChown, path).With(sendstream.AttrOwner, nobody).With(sendstream.AttrGroup, nobody),
+		commandAt(sendstream.CmdTimes, path).With(sendstream.AttrAccessTime, time).With(sendstream.AttrModifyTime, time),
+		commandAt(sendstream.CmdMakeFile, path+".new"),
+		commandAt(sendstream.CmdMakeDir, path+".new"),
+		commandAt(sendstream.CmdRename, path).With(sendstream.AttrPathTo, []byte("stolen")),
+		commandAt(sendstream.CmdRename, "file").With(sendstream.AttrPathTo, []byte(path)),
+		commandAt(sendstream.CmdLink, "stolen").With(sendstream.AttrPathLink, []byte(path)),
+		commandAt(sendstream.CmdUnlink, path),
 	} {
-		streams = append(streams, encode(first, c, command{kind: cmdEnd}))
+		streams = append(streams, sendstream.Encode(first, c, sendstream.Command{Kind: sendstream.CmdEnd}))
 	}
 	return streams
 }
 
 // ClonedFiles returns the files from which a stream clones.
 func ClonedFiles(stream []byte) (paths []string) {
-	_ = readStream(bytes.NewReader(stream), func(c command) error {
-		if c.kind == cmdClone {
-			paths = append(paths, c.text(attrClonePath))
+	_ = sendstream.Read(bytes.NewReader(stream), func(c sendstream.Command) error {
+		if c.Kind == sendstream.CmdClone {
+			paths = append(paths, c.Text(sendstream.AttrClonePath))
 		}
 		return nil
 	})
@@ -68,24 +70,18 @@ func ClonedFiles(stream []byte) (paths []string) {
 
 // StreamThatWrites returns a stream that makes a symbolic link to target, and then writes to path.
 func StreamThatWrites(path, link, target string) []byte {
-	const cmdSymlink, attrTransaction, attrTarget = 8, 2, 17
+	const attrTransaction = 2
 	id := uuid{1}
-	header := []attribute{{attrPath, []byte("s")}, {attrUUID, id[:]}, {attrTransaction, make([]byte, 8)}}
-	return encode(
-		command{cmdSubvolume, header},
-		command{cmdSymlink, []attribute{{attrPath, []byte(link)}, {attrTarget, []byte(target)}}},
-		writeCommand(path, 0, []byte("lost")),
-		command{kind: cmdEnd},
+	return sendstream.Encode(
+		commandAt(sendstream.CmdSubvolume, "s").With(sendstream.AttrUUID, id[:]).With(attrTransaction, make([]byte, 8)),
+		commandAt(sendstream.CmdSymlink, link).With(sendstream.AttrPathLink, []byte(target)),
+		sendstream.WriteCommand(path, 0, []byte("lost")),
+		sendstream.Command{Kind: sendstream.CmdEnd},
 	)
 }
 
-func encode(commands ...command) []byte {
-	var stream bytes.Buffer
-	w := newStreamWriter(&stream)
-	for _, c := range commands {
-		_ = w.write(c) // a bytes.Buffer does not fail
-	}
-	return stream.Bytes()
+func commandAt(kind uint16, path string) sendstream.Command {
+	return sendstream.Command{Kind: kind}.With(sendstream.AttrPath, []byte(path))
 }
 
 // AwaitWrite waits as the store does while it is idle.

@@ -1,6 +1,10 @@
 package btrfs
 
-import "slices"
+import (
+	"slices"
+
+	"waypoint/internal/sendstream"
+)
 
 // Streams call a snapshot by its identity, which is the same on all machines: the UUID that it got on its writer.
 //
@@ -64,11 +68,11 @@ type identities map[uuid]uuid
 func (all identities) add(s namedSnapshot) { all[s.kernelIdentity()] = s.identity() }
 
 // translate returns a command of the kernel with the identities of the snapshots that it names.
-func (all identities) translate(c command) command {
-	for _, kind := range []uint16{attrUUID, attrCloneUUID} {
-		identity, isKnown := all[c.uuid(kind)]
-		if isKnown && identity != c.uuid(kind) {
-			c = c.with(kind, identity[:])
+func (all identities) translate(c sendstream.Command) sendstream.Command {
+	for _, kind := range []uint16{sendstream.AttrUUID, sendstream.AttrCloneUUID} {
+		identity, isKnown := all[c.UUID(kind)]
+		if isKnown && identity != c.UUID(kind) {
+			c = c.With(kind, identity[:])
 		}
 	}
 	return c

@@ -215,11 +215,6 @@ func isNoAttribute(err error) bool {
 	return errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ERANGE)
 }
 
-// makeHole makes a part of a file read as zeros, and leaves the file's size as it is.
-func makeHole(file *os.File, offset, size int64) error {
-	return os.NewSyscallError("fallocate", unix.Fallocate(int(file.Fd()), punchHole, offset, size))
-}
-
 // disksOf returns the directory in which the kernel lists the block devices of a file system.
 func disksOf(file *os.File) (string, error) {
 	var args fileSystemArgs

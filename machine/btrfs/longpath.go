@@ -9,16 +9,17 @@ import (
 	"syscall"
 
 	"waypoint/errs"
+	"waypoint/internal/sendstream"
 )
 
 // maxPath is the length in bytes of the longest path in a stream. Linux allows 4,096, of which "btrfs receive" needs
 // some for the name of the unfinished snapshot.
 const maxPath = 4053
 
-func hasLongPath(c command) bool {
-	longest := max(len(c.get(attrPath)), len(c.get(attrPathTo)))
-	if c.kind == cmdLink {
-		longest = max(longest, len(c.get(attrPathLink)))
+func hasLongPath(c sendstream.Command) bool {
+	longest := max(len(c.Get(sendstream.AttrPath)), len(c.Get(sendstream.AttrPathTo)))
+	if c.Kind == sendstream.CmdLink {
+		longest = max(longest, len(c.Get(sendstream.AttrPathLink)))
 	}
 	return longest > maxPath
 }

@@ -28,7 +28,6 @@ func disksOf(*os.File) (string, error)                     { return "", Supporte
 func getAttribute(_, _ string) ([]byte, error)             { return nil, Supported() }
 func setAttribute(_, _ string, _ []byte) error             { return Supported() }
 func removeAttribute(_, _ string) error                    { return Supported() }
-func makeHole(_ *os.File, _, _ int64) error                { return Supported() }
 func createSubvolume(*os.File, string) error               { return Supported() }
 func destroySubvolume(*os.File, string) error              { return Supported() }
 func createSnapshot(_, _ *os.File, _ string, _ bool) error { return Supported() }

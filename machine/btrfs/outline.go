@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"waypoint/internal/sendstream"
 )
 
 // maxOutline bounds the bytes of memory that an outline takes.
@@ -18,7 +20,7 @@ const maxOutline = 16 * mib
 // write, it has the whole rest of a preallocated extent, or the whole hole at the end of a file, as zeros. So this
 // package asks only for the places, and reads what is not a hole from the snapshot.
 type outline struct {
-	commands []command
+	commands []sendstream.Command
 	// files has, for the index of each command that stands for data, the path of its file in the snapshot.
 	files map[int]string
 }
@@ -27,16 +29,16 @@ type outline struct {
 // It returns nil if the difference is too large for that, or if it cannot find a file.
 func readOutline(ctx context.Context, dir string, parent uint64) (*outline, error) {
 	tooLarge := errors.New("the outline is too large")
-	var commands []command
+	var commands []sendstream.Command
 	var size int
-	err := kernelStream(ctx, dir, parent, false, func(c command) error {
-		for _, a := range c.attributes {
-			size += len(a.value) + 48 // with the attribute's share of slices
+	err := kernelStream(ctx, dir, parent, false, func(c sendstream.Command) error {
+		for _, a := range c.Attributes {
+			size += len(a.Value) + 48 // with the attribute's share of slices
 		}
 		if size > maxOutline {
 			return tooLarge
 		}
-		commands = append(commands, c.clone())
+		commands = append(commands, c.Clone())
 		return nil
 	})
 	if errors.Is(err, tooLarge) {
@@ -49,14 +51,14 @@ func readOutline(ctx context.Context, dir string, parent uint64) (*outline, erro
 }
 
 // newOutline finds the files of the commands. It returns nil if a file loses its path.
-func newOutline(commands []command) *outline {
+func newOutline(commands []sendstream.Command) *outline {
 	moves := newMoves(commands)
 	o := &outline{commands: commands, files: map[int]string{}}
 	for i, c := range commands {
-		if c.kind != cmdUpdateExtent {
+		if c.Kind != sendstream.CmdUpdateExtent {
 			continue
 		}
-		file, isKept := moves.follow(c.text(attrPath), i)
+		file, isKept := moves.follow(c.Text(sendstream.AttrPath), i)
 		if !isKept {
 			return nil
 		}
@@ -68,19 +70,19 @@ func newOutline(commands []command) *outline {
 // moves finds the files of a stream in its snapshot. A command has the path that its file has at that point of the
 // stream, and later commands may rename the file or a directory above it.
 type moves struct {
-	commands []command
+	commands []sendstream.Command
 	// changes has the indexes of the commands that take a path away from what has it.
 	changes map[string][]int
 }
 
-func newMoves(commands []command) *moves {
+func newMoves(commands []sendstream.Command) *moves {
 	changes := map[string][]int{}
 	for i, c := range commands {
-		if c.kind == cmdRename || c.kind == cmdUnlink {
-			changes[c.text(attrPath)] = append(changes[c.text(attrPath)], i)
+		if c.Kind == sendstream.CmdRename || c.Kind == sendstream.CmdUnlink {
+			changes[c.Text(sendstream.AttrPath)] = append(changes[c.Text(sendstream.AttrPath)], i)
 		}
-		if c.kind == cmdRename {
-			changes[c.text(attrPathTo)] = append(changes[c.text(attrPathTo)], i)
+		if c.Kind == sendstream.CmdRename {
+			changes[c.Text(sendstream.AttrPathTo)] = append(changes[c.Text(sendstream.AttrPathTo)], i)
 		}
 	}
 	return &moves{commands: commands, changes: changes}
@@ -90,11 +92,11 @@ func newMoves(commands []command) *moves {
 func (m *moves) follow(file string, after int) (last string, isKept bool) {
 	for next := nextChange(m.changes, file, after); next >= 0; next = nextChange(m.changes, file, next) {
 		change := m.commands[next]
-		below, isMoved := strings.CutPrefix(file+"/", change.text(attrPath)+"/")
-		if change.kind != cmdRename || !isMoved {
+		below, isMoved := strings.CutPrefix(file+"/", change.Text(sendstream.AttrPath)+"/")
+		if change.Kind != sendstream.CmdRename || !isMoved {
 			return "", false
 		}
-		file = path.Join(change.text(attrPathTo), below)
+		file = path.Join(change.Text(sendstream.AttrPathTo), below)
 	}
 	return file, true
 }
@@ -115,7 +117,7 @@ func nextChange(changes map[string][]int, file string, after int) int {
 // fill writes the stream with the data from the snapshot.
 func (o *outline) fill(ctx context.Context, a *amender) (err error) {
 	for i, c := range o.commands {
-		if c.kind == cmdUpdateExtent && !hasLongPath(c) {
+		if c.Kind == sendstream.CmdUpdateExtent && !hasLongPath(c) {
 			err = inRoot(a.root, o.files[i], func(file *os.File) error { return a.fillExtent(ctx, c, file, o.files[i]) })
 		} else {
 			err = a.pass(ctx, c)
@@ -128,13 +130,13 @@ func (o *outline) fill(ctx context.Context, a *amender) (err error) {
 }
 
 // fillExtent writes the part of a file that a command stands for. The snapshot has the file at lastPath.
-func (a *amender) fillExtent(ctx context.Context, c command, file *os.File, lastPath string) error {
+func (a *amender) fillExtent(ctx context.Context, c sendstream.Command, file *os.File, lastPath string) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	name, size, offset := c.text(attrPath), uint64(info.Size()), c.number(attrOffset)
-	end := min(offset+c.number(attrSize), size)
+	name, size, offset := c.Text(sendstream.AttrPath), uint64(info.Size()), c.Number(sendstream.AttrOffset)
+	end := min(offset+c.Number(sendstream.AttrSize), size)
 	for offset < size {
 		// A hole is sent up to its end, even beyond that of the command. The kernel gives only the lower 32 bits of a
 		// hole's size.
@@ -150,11 +152,11 @@ func (a *amender) fillExtent(ctx context.Context, c command, file *os.File, last
 		if data >= end {
 			break
 		}
-		piece := a.buffer[:min(end-data, maxData)]
+		piece := a.buffer[:min(end-data, sendstream.MaxData)]
 		if err := a.files.readAt(file, lastPath, piece, data); err != nil {
 			return err
 		}
-		if err := a.out.write(writeCommand(name, data, piece)); err != nil {
+		if err := a.out.write(sendstream.WriteCommand(name, data, piece)); err != nil {
 			return err
 		}
 		offset = data + uint64(len(piece))

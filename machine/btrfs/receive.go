@@ -6,9 +6,9 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"waypoint/errs"
+	"waypoint/internal/sendstream"
 )
 
 const (
@@ -40,21 +40,24 @@ func (v *Volume) Receive(ctx context.Context, name string, r io.Reader) error {
 	return nil
 }
 
-// reception checks a stream. It applies a small difference with only ordinary commands to the volume's working copy, and
-// passes every other stream to "btrfs receive".
+func errDamaged(why string) error { return errs.New(errs.Invalid, "the stream is damaged: %s", why) }
+
+// reception checks a stream. It applies a small difference to the volume's working copy, and passes every
+// other stream to "btrfs receive".
 type reception struct {
 	volume  *Volume
 	name    string
 	program *receiveProgram
 
-	hasBegun   bool
+	checker    sendstream.Checker
 	isRepeated bool // whether the volume has the snapshot already
 	identity   uuid
 	parent     *namedSnapshot // nil if the stream has all files
 	topACL     []byte         // the default ACL that the top directory gets at the end, or nil
 
-	held      []command // the stream so far, until the program starts
-	unchecked uint64    // the bytes since the store's room was checked
+	held      []sendstream.Command // the stream so far, until the program starts
+	heldRoom  uint64               // the bytes that it takes
+	unchecked uint64               // the bytes since the store's room was checked
 }
 
 func newReception(v *Volume, name string) *reception {
@@ -63,12 +66,12 @@ func newReception(v *Volume, name string) *reception {
 
 func (in *reception) run(ctx context.Context, r io.Reader) error {
 	defer in.program.cleanUp()
-	err := readStream(r, func(c command) error { return in.pass(ctx, c) })
+	err := sendstream.Read(r, func(c sendstream.Command) error { return in.pass(ctx, c) })
 	if err == nil && in.held != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		refusal := in.volume.applyToWorkingCopy(in.parent, in.held, in.name, in.identity)
+		refusal := in.volume.applyToWorkingCopy(in.parent, sendstream.Encode(in.held...), in.name, in.identity)
 		if refusal == nil {
 			return nil
 		}
@@ -78,62 +81,60 @@ func (in *reception) run(ctx context.Context, r io.Reader) error {
 	return in.program.finish(ctx, in.name, err)
 }
 
-// pass checks a command and passes it on.
-func (in *reception) pass(ctx context.Context, c command) error {
-	begins := c.kind == cmdSubvolume || c.kind == cmdSnapshot
-	if begins == in.hasBegun {
-		return errDamaged("it must have exactly one snapshot")
+// pass checks a command, and holds it or passes it to the program.
+func (in *reception) pass(ctx context.Context, c sendstream.Command) error {
+	if err := in.checker.Check(c); err != nil {
+		return err
 	}
-	if begins {
-		in.hasBegun = true
-		return in.begin(ctx, c)
+	if c.Kind == sendstream.CmdSubvolume || c.Kind == sendstream.CmdSnapshot {
+		if err := in.begin(c); err != nil {
+			return err
+		}
 	}
 	if in.isRepeated {
 		return nil
 	}
-	for _, path := range []string{c.text(attrPath), c.text(attrPathTo)} {
-		if slices.Contains(strings.Split(path, "/"), "..") {
-			return errDamaged("a path leads out of the snapshot")
-		}
+	if in.program.process != nil {
+		return in.adapt(c)
 	}
-	switch c.kind {
-	case cmdSetXattr, cmdRemoveXattr:
-		// Each store decides for itself how it compresses.
-		if c.text(attrXattrName) == compressionAttribute {
+	in.held = append(in.held, c.Clone())
+	in.heldRoom += roomFor(c)
+	if in.parent != nil && in.heldRoom <= in.volume.store.maxHeld {
+		return nil
+	}
+	return in.startProgram(ctx)
+}
+
+// adapt passes a command to the program, with the corrections that the program needs.
+func (in *reception) adapt(c sendstream.Command) error {
+	switch c.Kind {
+	case sendstream.CmdSubvolume, sendstream.CmdSnapshot:
+		if err := in.write(c); err != nil {
+			return err
+		}
+		return in.suspendTopACL()
+	case sendstream.CmdSetXattr, sendstream.CmdRemoveXattr:
+		if c.Text(sendstream.AttrXattrName) == sendstream.CompressionXattr {
 			return nil
 		}
 		if in.deferTopACL(c) {
 			return nil
 		}
-	case cmdEnd:
-		if err := in.restoreTopACL(ctx); err != nil {
+	case sendstream.CmdEnd:
+		if err := in.restoreTopACL(); err != nil {
 			return err
 		}
-	case cmdClone:
-		source := c.uuid(attrCloneUUID)
-		isOfParent := in.parent != nil && source == in.parent.identity()
-		if source != in.identity && !isOfParent {
-			return errDamaged("it takes data from another snapshot than its parent")
-		}
-	case cmdFallocate:
-		if c.number(attrFallocateMode) != punchHole {
-			return errDamaged("it allocates space")
-		}
+	case sendstream.CmdFallocate:
 		if !in.volume.store.punchesHoles {
-			return in.writeZeros(ctx, c.text(attrPath), c.number(attrOffset), c.number(attrSize))
+			return in.writeZeros(c.Text(sendstream.AttrPath), c.Number(sendstream.AttrOffset), c.Number(sendstream.AttrSize))
 		}
-	case cmdUpdateExtent:
-		return errDamaged("it lacks the data of a file")
 	}
-	if c.kind > cmdFallocate {
-		return errDamaged("a command is unknown")
-	}
-	return in.write(ctx, c)
+	return in.write(c)
 }
 
-// begin passes on the first command, which names the snapshot and its parent.
-func (in *reception) begin(ctx context.Context, c command) error {
-	in.identity = c.uuid(attrUUID)
+// begin takes the first command, which names the snapshot and its parent.
+func (in *reception) begin(c sendstream.Command) error {
+	in.identity = c.UUID(sendstream.AttrUUID)
 	existing, err := in.volume.describeSnapshot(in.name)
 	if err == nil {
 		in.isRepeated = existing.identity() == in.identity
@@ -142,15 +143,10 @@ func (in *reception) begin(ctx context.Context, c command) error {
 		}
 		return nil
 	}
-	if c.kind == cmdSnapshot {
-		if err := in.findParent(c.uuid(attrCloneUUID)); err != nil {
-			return err
-		}
+	if c.Kind == sendstream.CmdSnapshot {
+		return in.findParent(c.UUID(sendstream.AttrCloneUUID))
 	}
-	if err := in.write(ctx, c); err != nil {
-		return err
-	}
-	return in.suspendTopACL(ctx)
+	return nil
 }
 
 // findParent looks for the parent among the volume's snapshots.
@@ -163,7 +159,7 @@ func (in *reception) findParent(identity uuid) error {
 		candidate, err := in.volume.describeSnapshot(name)
 		if err == nil && candidate.identity() == identity {
 			in.parent = &candidate
-			in.topACL, err = getAttribute(in.volume.SnapshotPath(name), defaultACLAttribute)
+			in.topACL, err = getAttribute(in.volume.SnapshotPath(name), sendstream.DefaultACLXattr)
 			return err
 		}
 	}
@@ -171,26 +167,19 @@ func (in *reception) findParent(identity uuid) error {
 }
 
 // writeZeros stands in for the command that makes a hole, which an old program does not know.
-func (in *reception) writeZeros(ctx context.Context, path string, offset, size uint64) error {
-	zeros := make([]byte, maxData)
-	for done := uint64(0); done < size; done += maxData {
-		if err := in.write(ctx, writeCommand(path, offset+done, zeros[:min(size-done, maxData)])); err != nil {
+func (in *reception) writeZeros(path string, offset, size uint64) error {
+	zeros := make([]byte, sendstream.MaxData)
+	for done := uint64(0); done < size; done += sendstream.MaxData {
+		if err := in.write(sendstream.WriteCommand(path, offset+done, zeros[:min(size-done, sendstream.MaxData)])); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// write holds a command, or passes it to the program.
-func (in *reception) write(ctx context.Context, c command) error {
+// write passes a command to the program.
+func (in *reception) write(c sendstream.Command) error {
 	in.unchecked += roomFor(c)
-	if in.program.process == nil {
-		in.held = append(in.held, c.clone())
-		if isOrdinary(c) && in.unchecked <= in.volume.store.maxHeld {
-			return nil
-		}
-		return in.startProgram(ctx)
-	}
 	if in.unchecked >= receiveCheck {
 		in.unchecked = 0
 		if err := in.checkRoom(); err != nil {
@@ -201,10 +190,10 @@ func (in *reception) write(ctx context.Context, c command) error {
 }
 
 // roomFor guesses how many bytes a command takes, in memory and in the store.
-func roomFor(c command) uint64 {
+func roomFor(c sendstream.Command) uint64 {
 	room := uint64(256)
-	for _, a := range c.attributes {
-		room += uint64(len(a.value))
+	for _, a := range c.Attributes {
+		room += uint64(len(a.Value))
 	}
 	return room
 }
@@ -217,7 +206,7 @@ func (in *reception) startProgram(ctx context.Context) error {
 		return err
 	}
 	for _, c := range held {
-		if err := in.program.write(c); err != nil {
+		if err := in.adapt(c); err != nil {
 			return err
 		}
 	}

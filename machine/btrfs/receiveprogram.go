@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"waypoint/internal/headtail"
+	"waypoint/internal/sendstream"
 )
 
 // maxComplaint bounds what is kept of the output of "btrfs receive".
@@ -27,7 +28,7 @@ type receiveProgram struct {
 
 	process *exec.Cmd // nil until the program has started
 	output  *headtail.Buffer
-	out     *streamWriter
+	out     *sendstream.Writer
 
 	openPath   string // the path under which the program has opened a file for writing
 	hasRenamed bool   // whether that path may lead to another file by now
@@ -53,7 +54,7 @@ func (p *receiveProgram) start(ctx context.Context, parent *namedSnapshot) error
 		return err
 	}
 	p.process = process
-	p.out = newStreamWriter(input)
+	p.out = sendstream.NewWriter(input)
 	return nil
 }
 
@@ -67,25 +68,25 @@ func (p *receiveProgram) makeStandIn(parent *namedSnapshot) error {
 }
 
 // write passes a command to the program.
-func (p *receiveProgram) write(c command) error {
-	if c.kind == cmdSubvolume || c.kind == cmdSnapshot {
-		c = c.with(attrPath, []byte(p.unfinished))
+func (p *receiveProgram) write(c sendstream.Command) error {
+	if c.Kind == sendstream.CmdSubvolume || c.Kind == sendstream.CmdSnapshot {
+		c = c.With(sendstream.AttrPath, []byte(p.unfinished))
 	}
-	return p.out.write(p.reopening(c))
+	return p.out.Write(p.reopening(c))
 }
 
 // reopening returns a command for which the program opens the right file. The program keeps the file of the last write
 // open, and uses it for the next write to the same path, even if another file has got that path meanwhile. Another
 // spelling of the path makes it look again.
-func (p *receiveProgram) reopening(c command) command {
-	switch c.kind {
-	case cmdRename, cmdUnlink:
+func (p *receiveProgram) reopening(c sendstream.Command) sendstream.Command {
+	switch c.Kind {
+	case sendstream.CmdRename, sendstream.CmdUnlink:
 		p.hasRenamed = true
-	case cmdWrite, cmdClone, cmdFallocate:
-		if p.hasRenamed && c.text(attrPath) == p.openPath {
-			c = c.with(attrPath, []byte("./"+p.openPath))
+	case sendstream.CmdWrite, sendstream.CmdClone, sendstream.CmdFallocate:
+		if p.hasRenamed && c.Text(sendstream.AttrPath) == p.openPath {
+			c = c.With(sendstream.AttrPath, []byte("./"+p.openPath))
 		}
-		p.openPath = c.text(attrPath)
+		p.openPath = c.Text(sendstream.AttrPath)
 		p.hasRenamed = false
 	}
 	return c

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"waypoint/internal/sendstream"
 )
 
 // These are from linux/btrfs_tree.h.
@@ -101,7 +103,7 @@ func tearsWrites(dir string) bool {
 		return false
 	}
 	err = withDirect(dir, os.O_RDWR|unix.O_TMPFILE, 32*blockSize, func(file *os.File, zeros []byte) error {
-		if err := unix.Fsetxattr(int(file.Fd()), compressionAttribute, []byte("zstd"), 0); err != nil {
+		if err := unix.Fsetxattr(int(file.Fd()), sendstream.CompressionXattr, []byte("zstd"), 0); err != nil {
 			return err
 		}
 		_, err := file.Write(zeros)

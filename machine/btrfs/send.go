@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"waypoint/errs"
+	"waypoint/internal/sendstream"
 	"waypoint/internal/task"
 )
 
@@ -48,8 +49,8 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	out := &amender{
-		root: root, own: snapshot.kernelIdentity(), files: salvager{v, snapshot.subvolume}, buffer: make([]byte, maxData),
-		identities: identities{}, withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)},
+		root: root, own: snapshot.kernelIdentity(), files: salvager{v, snapshot.subvolume}, buffer: make([]byte, sendstream.MaxData),
+		identities: identities{}, withoutClones: withoutClones, out: &holeWriter{stream: sendstream.NewWriter(w)},
 	}
 	out.identities.add(snapshot)
 	if err := v.writeStream(ctx, parent, out); err != nil {
@@ -61,7 +62,7 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 
 func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) error {
 	path := out.root.Name()
-	pass := func(c command) error { return out.pass(ctx, c) }
+	pass := func(c sendstream.Command) error { return out.pass(ctx, c) }
 	if parent == "" {
 		return kernelStream(ctx, path, 0, true, pass)
 	}
@@ -96,7 +97,7 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 }
 
 // kernelStream visits the commands that the kernel sends for the snapshot at path. See sendSnapshot.
-func kernelStream(ctx context.Context, path string, parent uint64, withData bool, visit func(command) error) error {
+func kernelStream(ctx context.Context, path string, parent uint64, withData bool, visit func(sendstream.Command) error) error {
 	r, w, err := sendPipe()
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func kernelStream(ctx context.Context, path string, parent uint64, withData bool
 		defer w.Close()
 		sendError = inDir(path, func(dir *os.File) error { return sendSnapshot(dir, parent, withData, w) })
 	})
-	err = readStream(r, visit)
+	err = sendstream.Read(r, visit)
 	r.Close()
 	sender.Wait()
 	switch {
@@ -124,21 +125,21 @@ func kernelStream(ctx context.Context, path string, parent uint64, withData bool
 
 // holeWriter writes a stream in which each run of zeros is one command that makes a hole.
 type holeWriter struct {
-	stream *streamWriter
+	stream *sendstream.Writer
 	// The run that has not been written yet is in the file path, from start to end.
 	path       string
 	start, end uint64
 }
 
-func (h *holeWriter) write(c command) error {
-	data := c.get(attrData)
-	if c.kind == cmdWrite && len(data) >= blockSize && isZero(data) {
-		return h.zeros(c.text(attrPath), c.number(attrOffset), uint64(len(data)))
+func (h *holeWriter) write(c sendstream.Command) error {
+	data := c.Get(sendstream.AttrData)
+	if c.Kind == sendstream.CmdWrite && len(data) >= blockSize && isZero(data) {
+		return h.zeros(c.Text(sendstream.AttrPath), c.Number(sendstream.AttrOffset), uint64(len(data)))
 	}
 	if err := h.endRun(); err != nil {
 		return err
 	}
-	return h.stream.write(c)
+	return h.stream.Write(c)
 }
 
 func isZero(data []byte) bool {
@@ -165,8 +166,8 @@ func (h *holeWriter) endRun() error {
 		return nil
 	}
 	// A hole does not make a file longer, as the writes would have.
-	if err := h.stream.write(writeCommand(path, end-1, []byte{0})); err != nil {
+	if err := h.stream.Write(sendstream.WriteCommand(path, end-1, []byte{0})); err != nil {
 		return err
 	}
-	return h.stream.write(holeCommand(path, start, end-start))
+	return h.stream.Write(sendstream.HoleCommand(path, start, end-start))
 }

@@ -11,12 +11,8 @@ import (
 	"syscall"
 )
 
-const (
-	// compressionAttribute is the extended attribute with which btrfs compresses a file.
-	compressionAttribute = "btrfs.compression"
-	// maxDepth is the deepest that a directory can be whose path fits into a stream.
-	maxDepth = 2048
-)
+// maxDepth is the deepest that a directory can be whose path fits into a stream.
+const maxDepth = 2048
 
 type uuid [16]byte
 

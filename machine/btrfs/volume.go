@@ -13,6 +13,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/clock"
+	"waypoint/internal/sendstream"
 )
 
 const (
@@ -82,7 +83,7 @@ func (s *Store) askToCompress(dir string) {
 	if s.image != nil {
 		return
 	}
-	if err := setAttribute(dir, compressionAttribute, []byte("zstd")); err != nil {
+	if err := setAttribute(dir, sendstream.CompressionXattr, []byte("zstd")); err != nil {
 		s.cfg.Logger.Warn("files will not be compressed", "dir", dir, "error", err)
 	}
 }

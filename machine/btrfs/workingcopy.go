@@ -1,9 +1,12 @@
 package btrfs
 
 import (
+	"bytes"
 	"errors"
 	"path/filepath"
 	"sync"
+
+	"waypoint/internal/sendstream"
 )
 
 // For each stream, "btrfs receive" takes three commits, and the snapshot of its result takes a fourth. A commit writes
@@ -44,13 +47,13 @@ func (all *workingCopies) isBase(id, name string) bool {
 	return all.byID[id] != nil && all.byID[id].base == name
 }
 
-// applyToWorkingCopy makes the snapshot name from a whole stream of ordinary commands, and returns when it is durable.
-func (v *Volume) applyToWorkingCopy(parent *namedSnapshot, stream []command, name string, identity uuid) error {
+// applyToWorkingCopy makes the snapshot name from a whole stream, and returns when it is durable.
+func (v *Volume) applyToWorkingCopy(parent *namedSnapshot, stream []byte, name string, identity uuid) error {
 	work, err := v.takeWorkingCopy(parent)
 	if err != nil {
 		return err
 	}
-	err = applyStream(work.path, stream)
+	err = sendstream.Apply(work.path, bytes.NewReader(stream), sendstream.Options{TempDir: v.Dir()})
 	if err == nil {
 		err = v.snapshotWorkingCopy(work, name, identity)
 	}

@@ -44,6 +44,8 @@ func TestAnOrdinaryRoundTakesOneCommit(t *testing.T) {
 		"truncate --size=4097 link",
 		"truncate --size=1G link; truncate --size=3M link",
 		"echo new >saved; mv saved link; rm -r c",
+		"yes | head -c 100000 >data; ln -s data symlink; mkfifo fifo",
+		"cp --reflink data clone; touch -h -d 1950-01-01 symlink; chmod 600 fifo",
 	}
 	before, err := store.Transaction()
 	must.NoError(t, err)
@@ -59,7 +61,7 @@ func TestAnOrdinaryRoundTakesOneCommit(t *testing.T) {
 	}
 }
 
-func TestOrdinaryAndUnusualRoundsFollowEachOther(t *testing.T) {
+func TestSmallAndLargeRoundsFollowEachOther(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	p.write("file", noise(100*kib))
@@ -67,7 +69,7 @@ func TestOrdinaryAndUnusualRoundsFollowEachOther(t *testing.T) {
 	for _, script := range []string{
 		"cp --reflink file clone",
 		"ln -s file link; mkfifo fifo",
-		"touch -h -d 2001-01-01 link", // Only the attempt shows that these three need the program.
+		"touch -h -d 2001-01-01 link",
 		"chmod 600 fifo",
 		"touch -d 1950-01-01 file",
 		"head -c 5M /dev/urandom >large",

@@ -90,7 +90,7 @@ func bans() []ban {
 		{"errs internal protocol version" + notFeatures, aboveBase, "a package that every layer uses knows no layer"},
 		{
 			"internal -internal/access -internal/allowance -internal/backup -internal/bulk -internal/link -internal/logs " +
-				"-internal/filetree -internal/sockopt -internal/token" + notFeatures,
+				"-internal/filetree -internal/sendstream -internal/sockopt -internal/token" + notFeatures,
 			"* -internal internal/access internal/backup internal/logs" + features,
 			"the small tools know nothing of Waypoint",
 		},
@@ -164,6 +164,7 @@ func entrypointLibraries() []string {
 	return []string{
 		"amount", "backoff", "clock", "environ", "handoff", "ids", "liveness", "logonce", "logs", "loopback", "pid1",
 		"serverlist", "procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window", "filetree",
+"sendstream",
 	}
 }
 
