@@ -110,13 +110,22 @@ func (a *applier) changeMetadata(e entry, c Command) error {
 	case CmdTimes:
 		return a.unlessSocket("set times", setTimes(e, c.Get(AttrAccessTime), c.Get(AttrModifyTime)))
 	case CmdSetXattr:
-		return a.unlessSocket("setxattr", unix.Lsetxattr(e.path(), c.Text(AttrXattrName), c.Get(AttrXattrData), 0))
+		return a.unlessSocket("setxattr", setXattr(e.path(), c.Text(AttrXattrName), c.Get(AttrXattrData)))
 	}
 	err := unix.Lremovexattr(e.path(), c.Text(AttrXattrName))
 	if errors.Is(err, unix.ENODATA) {
 		return nil // The kernel removes some attributes by itself, such as the capabilities of a file that changes.
 	}
 	return a.unlessSocket("removexattr", err)
+}
+
+func setXattr(path, name string, value []byte) error {
+	err := unix.Lsetxattr(path, name, value, 0)
+	// Btrfs may refuse to let a value grow unless the old and the new one fit into one node of its metadata together.
+	if errors.Is(err, unix.ENOSPC) && unix.Lremovexattr(path, name) == nil {
+		return unix.Lsetxattr(path, name, value, 0)
+	}
+	return err
 }
 
 // unlessSocket returns the error of a call, unless the call has only missed a file that may have been a socket.

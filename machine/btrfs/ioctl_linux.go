@@ -91,7 +91,8 @@ type deviceArgs struct {
 type fileSystemArgs struct {
 	lastDevice, _ uint64
 	id            uuid
-	_             [124]uint64
+	nodeSize, _   uint32
+	_             [123]uint64
 }
 
 func ioctl[T any](file *os.File, operation string, request uintptr, args *T) error {
@@ -221,6 +222,13 @@ func disksOf(file *os.File) (string, error) {
 	err := ioctl(file, "describe the file system of", iocFSInfo, &args)
 	id := args.id
 	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/devices", id[:4], id[4:6], id[6:8], id[8:10], id[10:]), err
+}
+
+// nodeSize returns the size in bytes of a node of a file system's metadata.
+func nodeSize(file *os.File) (int, error) {
+	var args fileSystemArgs
+	err := ioctl(file, "describe the file system of", iocFSInfo, &args)
+	return int(args.nodeSize), err
 }
 
 // device is the only device of a file system. Of its size, btrfs has assigned some bytes to data or metadata.

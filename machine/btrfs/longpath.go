@@ -33,14 +33,22 @@ func (v *Volume) explainLongPath(ctx context.Context, name, parent string, failu
 	long := findLongPath(ctx, v.SnapshotPath(name))
 	switch {
 	case long != "":
-		const shown = 150
 		return errs.New(errs.Conflict, "a path in the volume has %d bytes, but at most %d can be copied: "+
-			"shorten or delete %q", len(long), maxPath, long[:shown]+"..."+long[len(long)-shown:])
+			"shorten or delete %q", len(long), maxPath, abbreviate(long))
 	case parent != "" && findLongPath(ctx, v.SnapshotPath(parent)) != "":
 		// A path gets into a copy if it has become long through the rename of a directory.
 		return errNeedsAllFiles(failure)
 	}
 	return failure
+}
+
+// abbreviate leaves out the middle of a path that is too long for a message.
+func abbreviate(path string) string {
+	const shown = 150
+	if len(path) <= 2*shown {
+		return path
+	}
+	return path[:shown] + "..." + path[len(path)-shown:]
 }
 
 // findLongPath returns a path below a directory that is longer than maxPath, or "" if it finds none.

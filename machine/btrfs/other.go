@@ -25,6 +25,7 @@ func checkOperatorsDir(Config) error                       { return Supported() 
 func flushOnCommit(Config) error                           { return Supported() }
 func unmount(string) error                                 { return Supported() }
 func disksOf(*os.File) (string, error)                     { return "", Supported() }
+func nodeSize(*os.File) (int, error)                       { return 0, Supported() }
 func getAttribute(_, _ string) ([]byte, error)             { return nil, Supported() }
 func setAttribute(_, _ string, _ []byte) error             { return Supported() }
 func removeAttribute(_, _ string) error                    { return Supported() }

@@ -25,7 +25,8 @@ const (
 // the snapshot is whole or missing. To receive a snapshot again does nothing.
 //
 // It fails with errs.NotFound if the volume lacks the stream's parent, with errs.Exhausted if the store is nearly
-// full, and with errs.Invalid if the stream is damaged. It cannot interrupt a read of r.
+// full, with errs.Conflict if an extended attribute or a link's target is too large for the store, and with errs.Invalid
+// if the stream is damaged. It cannot interrupt a read of r.
 func (v *Volume) Receive(ctx context.Context, name string, r io.Reader) error {
 	defer v.store.watchdog.begin()()
 	if err := v.check(name); err != nil {
@@ -50,6 +51,7 @@ type reception struct {
 	program *receiveProgram
 
 	checker    sendstream.Checker
+	values     valueChecker
 	isRepeated bool // whether the volume has the snapshot already
 	identity   uuid
 	parent     *namedSnapshot // nil if the stream has all files
@@ -94,6 +96,9 @@ func (in *reception) pass(ctx context.Context, c sendstream.Command) error {
 	if in.isRepeated {
 		return nil
 	}
+	if mayPass, err := in.values.check(in.volume.store, c); !mayPass {
+		return err
+	}
 	if in.program.process != nil {
 		return in.adapt(c)
 	}
@@ -119,6 +124,9 @@ func (in *reception) adapt(c sendstream.Command) error {
 		}
 		if in.deferTopACL(c) {
 			return nil
+		}
+		if err := in.clearLargeAttribute(c); err != nil {
+			return err
 		}
 	case sendstream.CmdEnd:
 		if err := in.restoreTopACL(); err != nil {

@@ -197,7 +197,8 @@ func (r *receiver) store(
 	if ctx.Err() == nil {
 		r.report(func(h *copiespb.Holding) { h.Problem = describe(err) })
 	}
-	if err == nil || ctx.Err() != nil || errs.Is(err, errs.Exhausted) {
+	keepsKind := errs.Is(err, errs.Exhausted) || errs.Is(err, errs.Conflict)
+	if err == nil || ctx.Err() != nil || keepsKind {
 		return errs.ToStatus(err)
 	}
 	return errs.New(errs.Invalid, "store the round: %w", err) // All files may succeed where differences fail.
