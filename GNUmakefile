@@ -307,6 +307,7 @@ prepare-current: setup-current
 prepare-docker: setup-test
 	@test/current/setup-docker
 prepare-faults: setup-test setup-internet setup-faults build
+	@test/exercisers/setup
 	@scripts/build-released 0.2 >/dev/null
 	@scripts/build-released 0.3 >/dev/null
 	@scripts/build-released 0.4 >/dev/null
@@ -316,6 +317,7 @@ prepare-hosts: setup-hosts
 	@test/current/setup-docker
 prepare-kernel: setup-hosts setup-kernel
 	@test/kernel/setup
+	@test/exercisers/setup
 prepare-frameworks: setup-compose setup-current
 	@test/frameworks/setup
 prepare-kubernetes: setup-kubernetes build

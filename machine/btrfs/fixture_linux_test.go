@@ -171,6 +171,9 @@ func filesIn(t *testing.T, dir string) map[string]string {
 		if err := errors.Join(err, unix.Lstat(path, &stat)); err != nil {
 			return err
 		}
+		if entry.IsDir() {
+			stat.Nlink = 1 // Other file systems than btrfs count the subdirectories.
+		}
 		text := fmt.Sprintf("mode %o owner %d:%d links %d device %d",
 			stat.Mode, stat.Uid, stat.Gid, stat.Nlink, stat.Rdev)
 		if entry.Type().IsRegular() {
