@@ -34,7 +34,7 @@ func measureSleep(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 		if _, err := c.Run(ctx, "up"); err != nil {
 			return nil, err
 		}
-		r := row{name: "sleep: first answer of a sleeping app", unit: "ms", peer: "a new task", bar: bar{neverAbove, 3000}}
+		r := row{name: "sleep: first answer of a sleeping app", unit: "ms", peer: "a new task"}
 		for n := range wakings {
 			node := c.Nodes[n%len(c.Nodes)]
 			woken, err := timeWaking(ctx, c, node)

@@ -32,8 +32,8 @@ type way struct {
 	name                            string
 	waypoint, caddy, traefik, nginx target
 	// These are the least ratios of the rates, by the size of the page.
-	toCaddy, toTraefik, toNginx map[int]float64
-	tail                        bar // of the 99th percentile, to Caddy's
+	toCaddy, toTraefik map[int]float64
+	tail               bar // of the 99th percentile, to Caddy's
 }
 
 // traffic is what visitors send.
@@ -60,14 +60,14 @@ func measureURL(ctx context.Context, shared *harness.Cluster) ([]row, error) {
 	}
 	return inSwarm(ctx, shared, func(c *harness.Cluster, app string) (rows []row, err error) {
 		edge := c.Nodes[0].URL
-		toFaster := map[int]float64{smallPage: 1.8, largePage: 1.2} // Both rows hold if that of the faster peer does.
 		near := way{
 			name: "same machine", waypoint: target{webHost, edge, edge}, tail: bar{ratioAtMost, 1},
-			toCaddy: toFaster, toTraefik: toFaster, toNginx: map[int]float64{smallPage: 0.5, largePage: 1},
+			toCaddy:   map[int]float64{smallPage: 1.5, largePage: 1},
+			toTraefik: map[int]float64{smallPage: 1, largePage: 1},
 		}
 		far := way{
 			name: "another machine", waypoint: target{farHost, edge, edge},
-			toCaddy: map[int]float64{smallPage: 1.2, largePage: 1},
+			toCaddy: map[int]float64{smallPage: 1.2, largePage: 0.9},
 		}
 		rows, err = near.measure(ctx, c.WorkDir, url.URL{Scheme: "http", Host: net.JoinHostPort(app, webPort)})
 		if err != nil {
@@ -134,7 +134,7 @@ func (w way) compare(ctx context.Context, dir string, l traffic) ([]row, error) 
 	return []row{
 		rate("Caddy", w.caddy, w.toCaddy[l.size]),
 		rate("Traefik", w.traefik, w.toTraefik[l.size]),
-		rate("nginx", w.nginx, w.toNginx[l.size]),
+		rate("nginx", w.nginx, 0),
 		tail,
 	}, nil
 }

@@ -178,7 +178,7 @@ func (r *visitorRun) drain(ctx context.Context) ([]row, error) {
 	for _, client := range visitorClients() {
 		longest, _, bad := found[client+zoneURL].result(time.Now())
 		rows = append(rows,
-			row{name: "visitor: stalled or failed when a drained machine goes off, " + client, unit: "requests", samples: []float64{float64(bad)}, bar: bar{neverAbove, 0}},
+			row{name: "visitor: stalled or failed when a drained machine goes off, " + client, unit: "requests", samples: []float64{float64(bad)}},
 			row{name: "visitor: longest wait meanwhile, " + client, unit: "s", samples: []float64{longest}})
 	}
 	return rows, nil

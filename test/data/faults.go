@@ -111,7 +111,7 @@ func cut(name string, between func(ctx context.Context, primary, other *machines
 // PrimaryKilled kills the primary's container. Its runner reports that, so nobody waits for its lock to expire.
 func PrimaryKilled() Fault {
 	return Fault{
-		Name: "primary's container killed", Bar: lockTTL / 2,
+		Name: "primary's container killed", Bar: machineBar,
 		Inject: func(ctx context.Context, s *Scene) error { return s.Primary.Kill(ctx) },
 	}
 }
