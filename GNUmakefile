@@ -239,18 +239,24 @@ bench-%: setup-bench build bench-tools
 bench-data: setup-machines build
 	$(bench) data
 
-# It needs machines with their own systemd, and no peer. MariaDB writes for WRITING.
-WRITING ?= 1h
+# It needs machines with their own systemd, and no peer.
 .PHONY: bench-volume
-bench-volume: prepare-hosts setup-faults
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts -bars || missed=yes; \
-	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
-		-writing=$(WRITING); \
+bench-volume: prepare-hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts -bars
+
+# Only the second part needs machines. Its peer is release 0.4.
+.PHONY: bench-volume-rounds
+bench-volume-rounds: setup-test prepare-hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=faults -run='^TestCostOf' ./test/copies -bars || missed=yes; \
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfARowOfMariaDB$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
-.PHONY: bench-volume-rounds
-bench-volume-rounds: setup-test
-	go test -vet=off -count=1 -v -timeout=30m -tags=faults -run='^TestCostOf' ./test/copies -bars
+# The first part has no volumes. The second part has them, and needs machines.
+.PHONY: bench-update
+bench-update: setup-bench prepare-hosts build
+	$(bench) update || missed=yes; \
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
+	[[ -z $${missed:-} ]]
 
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts

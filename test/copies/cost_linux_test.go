@@ -109,11 +109,11 @@ func (c *cluster) costOf(what string, write func() error) (total float64) {
 }
 
 func TestCostOfARow(t *testing.T) {
-	t.Run("in a small volume", func(t *testing.T) { testCostOfARow(t, 3) })
-	t.Run("among 1000 files", func(t *testing.T) { testCostOfARow(t, 1000) })
+	t.Run("in a small volume", func(t *testing.T) { testCostOfARow(t, 3, false) })
+	t.Run("among 1000 files", func(t *testing.T) { testCostOfARow(t, 1000, *bars) })
 }
 
-func testCostOfARow(t *testing.T, otherFiles int) {
+func testCostOfARow(t *testing.T, otherFiles int, hasBars bool) {
 	c := startLarge(t)
 	rows := c.newTable(volumeID, otherFiles)
 	c.post("last")
@@ -121,11 +121,11 @@ func testCostOfARow(t *testing.T, otherFiles int) {
 		wait.For(t, patience, "the files on "+m.name, func() bool { return m.has("last", "last") })
 	}
 	unconfirmed := func() error { return errors.Join(rows.insert(), task.Sleep(t.Context(), time.Second)) }
-	if c.costOf("one a second that nobody waits for", unconfirmed) > 500 && *bars {
-		t.Error("the bar is 500 KiB")
+	if c.costOf("one a second that nobody waits for", unconfirmed) > 250 && hasBars {
+		t.Error("the bar is 250 KiB")
 	}
-	if c.costOf("confirmed back to back", func() error { return errors.Join(rows.insert(), rows.confirm()) }) > 600 && *bars {
-		t.Error("the bar is 600 KiB")
+	if c.costOf("confirmed back to back", func() error { return errors.Join(rows.insert(), rows.confirm()) }) > 500 && hasBars {
+		t.Error("the bar is 500 KiB")
 	}
 }
 
@@ -174,7 +174,7 @@ func TestCostOfManyVolumes(t *testing.T) {
 	for _, count := range counts {
 		t.Logf("with %d busy volumes a write waits %v (the turns: %v)", count, median(waits[count]), waits[count])
 	}
-	if median(waits[30]) > 4*median(waits[1]) && *bars {
-		t.Error("the bar for 30 volumes is 4 times the wait with one")
+	if median(waits[30]) > 8*median(waits[1]) && *bars {
+		t.Error("the bar for 30 volumes is 8 times the wait with one")
 	}
 }

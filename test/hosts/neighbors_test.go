@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"text/tabwriter"
@@ -16,6 +17,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/historypb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -55,6 +57,8 @@ type offender struct {
 type neighborhood struct {
 	machine string // it has the offender, the leader, an instance of the guestbook, and the volume of the site "near"
 	table   *tabwriter.Writer
+	// These must stay. They are from before the first offender, by project.
+	backups, logLines map[string]string
 }
 
 // TestNeighborsCarryOn measures the figures of docs/reference/performance.md, and fails if one misses its target.
@@ -73,6 +77,11 @@ func testNeighbors(l *Lab) {
 	moveTo(l, "near", n.machine)
 	if far := awaitVolumes(l, "far", isWhole); far.GetWriter() == n.machine {
 		moveTo(l, "far", far.GetConfirmers()[0])
+	}
+	n.backups, n.logLines = map[string]string{}, map[string]string{}
+	for _, project := range []string{"near", "far"} {
+		n.backups[project] = backUpOnMachines(l, project)
+		n.logLines[project] = oldestLogLine(l, project)
 	}
 	fmt.Fprintln(n.table, "offender\tnamed after\trequests\tfailed\tpause: no volume\tvolume there\tvolume elsewhere")
 	for _, o := range []offender{
@@ -118,6 +127,7 @@ func (n neighborhood) endure(l *Lab, o offender) {
 	if after := rolesNow(l); !maps.Equal(before, after) {
 		l.t.Errorf("the roles have changed from %v to %v", before, after)
 	}
+	n.wantLogsAndBackups(l)
 	count.WantNoLoss(l.t)
 	near.wantNoFailure(l)
 	far.wantNoFailure(l)
@@ -129,6 +139,46 @@ func (n neighborhood) endure(l *Lab, o offender) {
 	requests := failed + count.Reads + count.Writes + len(near.confirmed) + len(far.confirmed)
 	fmt.Fprintf(n.table, "%s\t%s\t%d\t%d\t%.1fs\t%.1fs\t%.1fs\n", o.title, namedAfter, requests, failed,
 		count.Pause.Seconds(), near.longestPause().Seconds(), far.longestPause().Seconds())
+}
+
+// backUpOnMachines returns the ID of a new backup of a project, in a cluster without a bucket.
+func backUpOnMachines(l *Lab, project string) string {
+	l.Waypoint("backup", "now", "-project="+project)
+	return backupsOf(l, project)[0].GetId()
+}
+
+// backupsOf returns the backups of a project, beginning with the newest one.
+func backupsOf(l *Lab, project string) []*historypb.Backup {
+	var list historypb.Listing
+	readJSON(l, &list, "backup", "list", "-project="+project)
+	return list.GetBackups()
+}
+
+// logOf returns all lines of a project's log, with their times.
+func logOf(l *Lab, project string) string {
+	lines, err := Output(l.Laptop("waypoint", "logs", "-project="+project, "-since=1d", "-json"))
+	must.NoError(l.t, err)
+	return lines
+}
+
+func oldestLogLine(l *Lab, project string) string {
+	line, _, _ := strings.Cut(logOf(l, project), "\n")
+	if line == "" {
+		l.t.Fatalf("project %s has logged nothing", project)
+	}
+	return line
+}
+
+func (n neighborhood) wantLogsAndBackups(l *Lab) {
+	for project, id := range n.backups {
+		isKept := func(b *historypb.Backup) bool { return b.GetId() == id && b.GetOnMachines() }
+		if !slices.ContainsFunc(backupsOf(l, project), isKept) {
+			l.t.Errorf("project %s has lost its backup %s", project, id)
+		}
+		if !strings.Contains(logOf(l, project), n.logLines[project]) {
+			l.t.Errorf("project %s has lost the log line %s", project, n.logLines[project])
+		}
+	}
 }
 
 func (o offender) files(l *Lab, machine string) map[string]string {

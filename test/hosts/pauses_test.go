@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"slices"
@@ -22,6 +23,10 @@ const (
 	deploymentBar = 3 * time.Second
 	moveBar       = 5 * time.Second
 	takeoverBar   = 12 * time.Second
+	// electionBar is for the loss of the swarm's leader. Nothing starts until the swarm has a new one.
+	electionBar = 25 * time.Second
+	// holdBar is for a whole site, during an atomic update or a restore.
+	holdBar = 15 * time.Second
 )
 
 // timedApache runs Apache, and leaves a file in the volume at each step of its life.
@@ -36,7 +41,16 @@ step listening
 wait $apache
 `
 
-// TestPausesOfVolumes measures for how long visitors of an app with a volume wait.
+// statelessCompose is an app without volumes that starts at once.
+const statelessCompose = `services:
+  stateless:
+    image: busybox
+    restart: always
+    command: [sh, -c, "echo here >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"]
+    ports: ["8080:8080"]
+`
+
+// TestPausesOfVolumes measures for how long visitors of an app with a volume wait, and those of an app without one.
 func TestPausesOfVolumes(t *testing.T) {
 	l := Start(t, Ready)
 	l.Init()
@@ -59,7 +73,14 @@ func testPauses(l *Lab) {
 		pauseOfTakeover(l, raftLeader(l), takeoverBar)
 	})
 	subtest(l, "takeover from the leader of the swarm", func(l *Lab) {
-		pauseOfTakeover(l, swarmLeader(l), takeoverBar)
+		pauseOfTakeover(l, swarmLeader(l), electionBar)
+	})
+	upIn(l, "stateless", map[string]string{"compose.yaml": statelessCompose})
+	subtest(l, "an app without volumes loses a follower", func(l *Lab) {
+		pauseWithoutVolumes(l, without([]string{"a", "b", "c"}, []string{raftLeader(l), swarmLeader(l)})[0], takeoverBar)
+	})
+	subtest(l, "an app without volumes loses the leader of the swarm", func(l *Lab) {
+		pauseWithoutVolumes(l, swarmLeader(l), electionBar)
 	})
 }
 
@@ -100,6 +121,32 @@ func pauseOfTakeover(l *Lab, writer string, bar time.Duration) {
 	l.PowerOn(writer)
 	l.awaitCluster("a", "b", "c")
 	awaitVolumes(l, "timed", isWhole)
+}
+
+// pauseWithoutVolumes cuts the power of the machine that has the only instance of an app.
+func pauseWithoutVolumes(l *Lab, machine string, bar time.Duration) {
+	awaitShares(l)
+	moveStatelessApp(l, "stateless", "stateless", machine)
+	other := without([]string{"a", "b", "c"}, []string{machine})[0]
+	awaitText(l, other, urlOf("stateless"), "here")
+	client := DialFunc(l.Dial).clientOf(Addr(other))
+
+	cut := time.Now()
+	l.PowerOff(machine)
+	l.Until(recovery, func() error {
+		// A request that has gone to the lost machine must not hide the app's return.
+		ctx, cancel := context.WithTimeout(l.t.Context(), time.Second)
+		defer cancel()
+		_, err := get(ctx, client, urlOf("stateless"))
+		return err
+	})
+	pause := time.Since(cut)
+	l.t.Logf("the app has paused for %.2f s", pause.Seconds())
+	if pause > bar && *bars {
+		l.t.Errorf("the bar is %s", bar)
+	}
+	l.PowerOn(machine)
+	l.awaitCluster("a", "b", "c")
 }
 
 func frozenWriterKeepsItsVolume(l *Lab) {

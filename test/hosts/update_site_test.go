@@ -75,7 +75,8 @@ func visitSite(l *Lab) (stop func() Count) {
 	return own.Visit()
 }
 
-func TestASiteWithNoSettingSurvivesItsUpdates(t *testing.T) {
+// startSite starts a cluster with the site of four services.
+func startSite(t *testing.T) *Lab {
 	l := Start(t, Ready)
 	l.Init()
 	serveRegistry(l)
@@ -83,18 +84,46 @@ func TestASiteWithNoSettingSurvivesItsUpdates(t *testing.T) {
 	pushSite(l, fmt.Sprintf(workingScript, "first"), "touch /data/entries")
 	upIn(l, "site", map[string]string{"compose.yaml": siteCompose}, "-host=a")
 	awaitText(l, "a", urlOf("web"), "first stored")
+	return l
+}
 
-	subtest(l, "a good build fails no request", func(l *Lab) {
-		pushSite(l, fmt.Sprintf(workingScript, "second"), "true")
-		stop := visitSite(l)
-		l.Waypoint("update", "-project=site")
-		count := stop()
-		l.t.Logf("the update has held the site for %s", count.Pause.Round(100*time.Millisecond))
-		if count.FailedReads+count.FailedWrites+count.Lost > 0 {
-			l.t.Errorf("visitors have noticed the update: %s", count)
+// wantShortHold visits the site during a command, which must fail no request. The site's apps stop and start at once,
+// so the whole pause counts.
+func wantShortHold(l *Lab, command ...string) Count {
+	stop := visitSite(l)
+	l.Waypoint(command...)
+	count := stop()
+	l.t.Logf("the %s has held the site for %s", command[0], count.Pause.Round(100*time.Millisecond))
+	if count.FailedReads+count.FailedWrites > 0 {
+		l.t.Errorf("visitors have noticed the %s: %s", command[0], count)
+	}
+	if count.Pause > holdBar && *bars {
+		l.t.Errorf("the bar is %s", holdBar)
+	}
+	return count
+}
+
+func goodUpdate(l *Lab) {
+	pushSite(l, fmt.Sprintf(workingScript, "second"), "true")
+	wantShortHold(l, "update", "-project=site").WantNoLoss(l.t)
+	awaitText(l, "a", urlOf("web"), "second stored")
+}
+
+// TestHoldsOfASite is the part of "make bench-update" that needs machines.
+func TestHoldsOfASite(t *testing.T) {
+	l := startSite(t)
+	subtest(l, "a good update", goodUpdate)
+	subtest(l, "a restore from the machines", func(l *Lab) {
+		backup := backUpOnMachines(l, "site")
+		if wantShortHold(l, "restore", "-project=site", approve, backup).Lost == 0 {
+			l.t.Error("the restored site has all writes from after its backup")
 		}
-		awaitText(l, "a", urlOf("web"), "second stored")
 	})
+}
+
+func TestASiteWithNoSettingSurvivesItsUpdates(t *testing.T) {
+	l := startSite(t)
+	subtest(l, "a good build fails no request", goodUpdate)
 	for name, status := range map[string]string{
 		"a build that answers 500": "500 Internal Server Error",
 		"a fresh installation":     `302 Found\r\nLocation: /install`,

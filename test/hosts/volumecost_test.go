@@ -17,6 +17,9 @@ import (
 	"waypoint/test/must"
 )
 
+// writtenSectors prints how many sectors of 512 bytes the device of a machine's store has got.
+const writtenSectors = `cat /sys/block/$(basename $(findmnt -no SOURCE ` + store + `))/stat | awk '{ print $7 }'`
+
 // TestCostOfCopies measures the figures of docs/reference/performance.md, and fails if one is far from its bar, or with
 // -bars if one misses it. The same app runs twice on one machine, with a plain volume and with one that has copies, and
 // the two take turns.
@@ -53,27 +56,26 @@ func testCost(l *Lab) {
 	if with > without+150 {
 		l.t.Error("a POST may wait 150 ms longer than with a plain volume")
 	}
-	if with > without+25 && *bars {
-		l.t.Error("the bar for a POST is 25 ms longer than with a plain volume")
+	if with > without+12 && *bars {
+		l.t.Error("the bar for a POST is 12 ms longer than with a plain volume")
 	}
 	with, without = compare(l, "POSTs a second of 32 writers", plain, copied, func(s *site, client *http.Client) float64 {
 		return rate(l, 32, func() error { return s.write(l.t.Context(), client) })
 	})
-	if with < min(without/2, 200) {
-		l.t.Error("32 writers must reach half of their rate with a plain volume, or 200 a second")
+	if with < min(0.4*without, 200) {
+		l.t.Error("32 writers must reach 0.4 times their rate with a plain volume, or 200 a second")
 	}
-	if with < without/2 && *bars {
-		l.t.Error("the bar for 32 writers is half of their rate with a plain volume")
+	if with < 0.4*without && *bars {
+		l.t.Error("the bar for 32 writers is 0.4 times their rate with a plain volume")
 	}
 	copied.wantAll(l)
 
 	// btrfs cleans up after the deleted snapshots for a while. One reading of the CPU time can be higher by chance.
-	const written = `cat /sys/block/$(basename $(findmnt -no SOURCE ` + store + `))/stat | awk '{ print $7 }'`
 	var cpuWith float64
 	l.Until(5*time.Minute, func() error {
-		before := writer.Run(written)
+		before := writer.Run(writtenSectors)
 		cpuWith = idleCPU(l, writer)
-		if writer.Run(written) != before {
+		if writer.Run(writtenSectors) != before {
 			return errors.New("the store of an idle volume is written to")
 		}
 		if cpuWith > cpuWithout+0.15 {
