@@ -101,3 +101,16 @@ func (s *Store) TearsWrites() bool { return s.tearsWrites(s.cfg.volumes()) }
 
 // PretendTornWrites makes the store act as if they could, or could not.
 func (s *Store) PretendTornWrites(tears bool) { s.tearsWrites = func(string) bool { return tears } }
+
+// LogDir returns the directory of a store's log.
+func LogDir(cfg Config) string { return cfg.logDir() }
+
+// ApplyOlderEntries does at once what Run does with the log in time.
+func (s *Store) ApplyOlderEntries() error { return s.applyLogs(olderEntries) }
+
+// ApplyHalfway makes the snapshots of the first entries in the log, and stops there as if the power had been cut.
+func (v *Volume) ApplyHalfway(count int) error {
+	entries := v.backlog().entries
+	count = min(count, len(entries))
+	return v.makeSnapshots(entries, entries[max(count-1, 0):count])
+}

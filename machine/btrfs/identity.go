@@ -52,6 +52,19 @@ func (v *Volume) describeSnapshot(name string) (namedSnapshot, error) {
 	return snapshot, err
 }
 
+// snapshotsByIdentity describes the snapshots that have their files, except for those that cannot be read.
+func (v *Volume) snapshotsByIdentity() (map[uuid]*namedSnapshot, error) {
+	names, err := finishedIn(v.snapshots())
+	all := map[uuid]*namedSnapshot{}
+	for _, name := range names {
+		snapshot, err := v.describeSnapshot(name)
+		if err == nil {
+			all[snapshot.identity()] = &snapshot
+		}
+	}
+	return all, err
+}
+
 // noteIdentity notes the identity of a snapshot that is about to be taken of a working copy.
 func (v *Volume) noteIdentity(name string, workingCopy, identity uuid) error {
 	return setAttribute(v.snapshots(), notePrefix+name, slices.Concat(workingCopy[:], identity[:]))

@@ -40,7 +40,7 @@ type fileAttributes struct {
 
 // Pin pins the volume's LivePath or one of its SnapshotPaths. The caller closes the pin.
 func (v *Volume) Pin(source string) (*Pin, error) {
-	if err := v.check(); err != nil {
+	if err := v.ApplyLog(); err != nil {
 		return nil, err
 	}
 	p := &Pin{volume: v, path: filepath.Join(v.Dir(), unfinishedName()), buffer: make([]byte, mib)}

@@ -1,11 +1,11 @@
 package btrfs
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 
 	"waypoint/errs"
 	"waypoint/internal/sendstream"
@@ -33,6 +33,9 @@ func (v *Volume) Receive(ctx context.Context, name string, r io.Reader) error {
 		return err
 	}
 	if err := v.prepare(); err != nil {
+		return err
+	}
+	if err := v.ApplyLog(); err != nil {
 		return err
 	}
 	if err := newReception(v, name).run(ctx, r); err != nil {
@@ -73,7 +76,7 @@ func (in *reception) run(ctx context.Context, r io.Reader) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		refusal := in.volume.applyToWorkingCopy(in.parent, sendstream.Encode(in.held...), in.name, in.identity)
+		refusal := in.volume.applyToWorkingCopy(in.parent, in.name, in.identity, bytes.NewReader(sendstream.Encode(in.held...)))
 		if refusal == nil {
 			return nil
 		}
@@ -159,19 +162,16 @@ func (in *reception) begin(c sendstream.Command) error {
 
 // findParent looks for the parent among the volume's snapshots.
 func (in *reception) findParent(identity uuid) error {
-	names, err := in.volume.Snapshots()
+	all, err := in.volume.snapshotsByIdentity()
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.Backward(names) {
-		candidate, err := in.volume.describeSnapshot(name)
-		if err == nil && candidate.identity() == identity {
-			in.parent = &candidate
-			in.topACL, err = getAttribute(in.volume.SnapshotPath(name), sendstream.DefaultACLXattr)
-			return err
-		}
+	in.parent = all[identity]
+	if in.parent == nil {
+		return errs.New(errs.NotFound, "this machine lacks the snapshot to which the stream is the difference")
 	}
-	return errs.New(errs.NotFound, "this machine lacks the snapshot to which the stream is the difference")
+	in.topACL, err = getAttribute(in.volume.SnapshotPath(in.parent.name), sendstream.DefaultACLXattr)
+	return err
 }
 
 // writeZeros stands in for the command that makes a hole, which an old program does not know.

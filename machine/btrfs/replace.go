@@ -11,7 +11,7 @@ import (
 )
 
 // Replace is like Receive for a stream without a parent, but the new snapshot takes the place of all others, also of
-// one with its name. It shares no blocks with them, and so none of their damage. Nothing is deleted until the new
+// one with its name and of those in the log. It shares no blocks with them, and so none of their damage. Nothing is deleted until the new
 // snapshot is whole and durable.
 func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err error) {
 	defer v.store.watchdog.begin()()
@@ -30,6 +30,9 @@ func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err err
 	if in.parent != nil {
 		return errDamaged("it must have all files")
 	}
+	b := v.backlog()
+	b.applying.Lock()
+	defer b.applying.Unlock()
 	err = v.store.withRoom(func() error {
 		err := exchange(fresh, v.SnapshotPath(name))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -44,6 +47,15 @@ func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err err
 	if err := v.forgetIdentity(name); err != nil {
 		return err
 	}
+	watermark := v.store.log.Sequence()
+	if err := v.setWatermark(watermark); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	delete(b.deleted, name)
+	b.unlogged = nil
+	b.mu.Unlock()
+	v.forgetEntries(b, watermark)
 	// Btrfs commits changes in their order, so no power cut can keep the deletions without the new name.
 	names, err := v.Snapshots()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 // Room says how much a store can still take, in bytes.
 type Room struct {
-	// Free includes what the image may still grow by, and excludes what waits in the page cache.
+	// Free includes what the image may still grow by, and excludes what waits in the page cache or in the log.
 	Free uint64
 	// Reserve is the last part of the store, which no single volume may use up.
 	Reserve uint64
@@ -23,7 +23,8 @@ func (r Room) IsShort() bool { return r.Free < r.Reserve }
 // Room measures the store. It is cheap. A store that cannot be measured has no reserve.
 func (s *Store) Room() Room {
 	usage := s.Usage()
-	return Room{Free: usage.Limit - min(usage.Limit, usage.Used+s.pendingBytes()), Reserve: reserveOf(usage.Limit)}
+	taken := usage.Used + s.pendingBytes() + s.log.Held().Room
+	return Room{Free: usage.Limit - min(usage.Limit, taken), Reserve: reserveOf(usage.Limit)}
 }
 
 // reserveOf returns the reserve of a store that may reach a size. A small store needs a larger part, because a fast

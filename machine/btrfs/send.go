@@ -39,6 +39,9 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 	if err := v.check(name); err != nil {
 		return err
 	}
+	if err := v.ApplyLog(); err != nil {
+		return err
+	}
 	root, err := os.OpenRoot(v.SnapshotPath(name))
 	if err != nil {
 		return fmt.Errorf("send the snapshot %s: %w", name, err)

@@ -13,6 +13,10 @@
 // Unfinished work has a name that begins with a dot, and Open removes it. The working copy of a volume that receives
 // snapshots is such work too.
 //
+// A snapshot costs a commit, which writes far more than a small stream has. So Volume.Append only adds such a stream to a
+// log, which is a directory beside the image or in volumes/, and belongs to the store. The log is applied every 15
+// seconds, before a snapshot's files are needed, and by Open and Close.
+//
 // A store's file shrinks about a minute after it has become a quarter, and at least 1 GiB, larger than its volumes
 // need with their spare room, which is 1.5 to 4.5 GiB beyond the chunks that btrfs has allocated. Apps keep running,
 // and a power cut does no harm. If the file has to grow again within 25 hours, as for a nightly export, it then waits
@@ -54,6 +58,8 @@ type Config struct {
 	OnHang func(isHung bool)
 	// HangLimit is how long the store's disks may do nothing while a write waits. With 0, it is 30 seconds.
 	HangLimit time.Duration
+	// ApplyInterval is the time between two applications of the log while it has entries. With 0, it is 15 seconds.
+	ApplyInterval time.Duration
 }
 
 func (c Config) volumes() string { return filepath.Join(c.Dir, "volumes") }
@@ -84,6 +90,7 @@ type Store struct {
 	workingCopies workingCopies
 	phases        phases
 	cleaner       *cleaner
+	log           *storeLog
 
 	mu        sync.Mutex
 	growError error
@@ -155,6 +162,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if !isReadOnly(s.top) {
 		s.flushError = flushOnCommit(s.cfg)
 	}
+	if err := s.openLog(); err != nil {
+		return err
+	}
 	s.openedIn, err = commit(s.top)
 	return err
 }
@@ -186,11 +196,16 @@ func (s *Store) removeUnfinished() error {
 	return nil
 }
 
-// Close closes the store's files, after Run has returned. The store stays mounted, so apps can go on.
+// Close applies the log, which release 0.4 would ignore, and closes the store's files. Run must have returned. The store
+// stays mounted, so apps can go on.
 func (s *Store) Close() error {
 	var err error
+	if s.log != nil {
+		err = s.applyLogs(allEntries)
+		err = errors.Join(err, s.log.Close())
+	}
 	if s.top != nil {
-		err = s.top.Close()
+		err = errors.Join(err, s.top.Close())
 	}
 	if s.image != nil {
 		err = errors.Join(err, s.image.close())

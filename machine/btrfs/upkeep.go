@@ -21,13 +21,13 @@ func UntilNextLook() time.Duration {
 	return time.Second - time.Duration(clock.Now().Nanosecond())
 }
 
-// Run grows the image ahead of need and shrinks it again, has the kernel free deleted snapshots, and notices when the
-// store hangs. It returns when ctx ends, and the store stays mounted.
+// Run grows the image ahead of need and shrinks it again, applies the log, has the kernel free deleted snapshots, and
+// notices when the store hangs. It returns when ctx ends, and the store stays mounted.
 func (s *Store) Run(ctx context.Context) error {
 	if s.image == nil {
-		return task.Run(ctx, s.cleaner.run, s.keepProbing)
+		return task.Run(ctx, s.cleaner.run, s.keepProbing, s.keepApplying)
 	}
-	return task.Run(ctx, s.keepGrowing, s.keepShrinking, s.cleaner.run, s.keepProbing)
+	return task.Run(ctx, s.keepGrowing, s.keepShrinking, s.cleaner.run, s.keepProbing, s.keepApplying)
 }
 
 // keepGrowing looks at the store's room often while something writes to it, and seldom otherwise.

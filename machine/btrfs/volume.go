@@ -107,6 +107,9 @@ func (v *Volume) Live() (generation uint64, err error) {
 // is durable. It keeps a subvolume that the generation has already. That of another generation is errs.Conflict.
 func (v *Volume) MakeLive(generation uint64, base string) error {
 	defer v.store.watchdog.begin()()
+	if err := v.ApplyLog(); err != nil {
+		return err
+	}
 	live, err := v.Live()
 	switch {
 	case err != nil:
@@ -199,13 +202,20 @@ func checkNotNested(live string) error {
 	return nil
 }
 
-// Snapshots returns the names of the snapshots, sorted. Each is complete and durable.
+// Snapshots returns the names of the snapshots, sorted. Each is complete and durable, but may be only in the log.
 func (v *Volume) Snapshots() ([]string, error) {
 	defer v.store.watchdog.begin()()
 	if err := v.check(); err != nil {
 		return nil, err
 	}
-	return finishedIn(v.snapshots())
+	b := v.backlog()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	names, err := finishedIn(v.snapshots())
+	names = slices.DeleteFunc(names, func(name string) bool { return b.deleted[name] })
+	names = append(names, b.loggedNames()...)
+	slices.Sort(names)
+	return slices.Compact(names), err
 }
 
 // Delete deletes snapshots, which may be missing. A snapshot that Send is using cannot be deleted. The space is freed
@@ -213,6 +223,9 @@ func (v *Volume) Snapshots() ([]string, error) {
 func (v *Volume) Delete(names ...string) error {
 	if err := v.check(names...); err != nil {
 		return err
+	}
+	if v.backlog().deferDeletion(names) {
+		return nil
 	}
 	var failures error
 	for _, name := range names {
@@ -289,9 +302,19 @@ func (v *Volume) Remove() error {
 	if err := v.check(); err != nil {
 		return err
 	}
+	b := v.backlog()
+	b.applying.Lock()
+	defer b.applying.Unlock()
 	v.replaceWorkingCopy(nil)
 	if err := v.store.remove(v.Dir()); err != nil {
 		return err
 	}
-	return v.store.commit()
+	if err := v.store.commit(); err != nil {
+		return err
+	}
+	v.forgetEntries(b, v.store.log.Sequence())
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hasWatermark = false
+	return nil
 }

@@ -1,8 +1,8 @@
 package btrfs
 
 import (
-	"bytes"
 	"errors"
+	"io"
 	"path/filepath"
 	"sync"
 
@@ -47,13 +47,17 @@ func (all *workingCopies) isBase(id, name string) bool {
 	return all.byID[id] != nil && all.byID[id].base == name
 }
 
-// applyToWorkingCopy makes the snapshot name from a whole stream, and returns when it is durable.
-func (v *Volume) applyToWorkingCopy(parent *namedSnapshot, stream []byte, name string, identity uuid) error {
+// applyToWorkingCopy makes the snapshot name from a parent and a chain of whole streams, and returns when it is durable.
+func (v *Volume) applyToWorkingCopy(parent *namedSnapshot, name string, identity uuid, streams ...io.ReadSeeker) error {
 	work, err := v.takeWorkingCopy(parent)
 	if err != nil {
 		return err
 	}
-	err = sendstream.Apply(work.path, bytes.NewReader(stream), sendstream.Options{TempDir: v.Dir()})
+	for _, stream := range streams {
+		if err == nil {
+			err = sendstream.Apply(work.path, stream, sendstream.Options{TempDir: v.Dir()})
+		}
+	}
 	if err == nil {
 		err = v.snapshotWorkingCopy(work, name, identity)
 	}
