@@ -35,11 +35,18 @@ type receiver struct {
 
 // copy takes the rounds of the role's sender until ctx ends. The source of a handover sends instead.
 func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume, r role) error {
+	h.warn(ctx, "failed to apply the newest rounds", files.ApplyLog())
+	_, failure := h.noteUnapplied(files)
+	if failure != nil && r.isHandover {
+		// The machine cannot send its newest round, and an older one would pass for all that it has confirmed.
+		h.report(func(holding *copiespb.Holding) { markBroken(holding, v) })
+		return failure
+	}
 	stored, err := storedRounds(files)
 	if err != nil {
 		return err
 	}
-	first := &copiespb.Holding{Generation: r.generation, Round: r.offer(stored).proto()}
+	first := &copiespb.Holding{Generation: r.generation, Round: r.offer(stored).proto(), Problem: describe(failure)}
 	if r.isHandover {
 		first.Earlier = stored.before(r.offer(stored)).proto()
 	}
@@ -105,7 +112,9 @@ func (r *receiver) serve(ctx context.Context, fn func(context.Context) error) (*
 	if r.role.isHandover {
 		r.report(func(h *copiespb.Holding) { h.Round = r.role.offer(stored).proto() })
 	}
-	return &linkpb.RoundsResponse{Rounds: stored.proto()}, nil
+	// A sender that saw the unapplied rounds would count them as confirmed. But it rebuilds only a copy that answers.
+	unapplied, _ := r.noteUnapplied(r.files)
+	return &linkpb.RoundsResponse{Rounds: stored.without(unapplied).proto()}, nil
 }
 
 // receive stores the round of a stream, and deletes the rounds that no holder needs any more.
@@ -113,6 +122,10 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	header := first.GetHeader()
 	if header.GetVolume().GetRebuild() {
 		return r.rebuild(ctx, first, stream)
+	}
+	if _, failure := r.noteUnapplied(r.files); failure != nil {
+		r.report(func(h *copiespb.Holding) { h.Problem = describe(failure) })
+		return failure
 	}
 	arriving := roundOf(header.GetRound())
 	if arriving.isZero() || arriving.generation > r.role.generation {
@@ -138,7 +151,11 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 			return errs.New(errs.Exhausted, "the store is full, apart from its reserve: make room on its disk")
 		}
 		return r.service.batches.hold(ctx, header.GetBatch(), in, func(ctx context.Context, in io.Reader) error {
-			return r.files.Receive(ctx, arriving.name(), in)
+			// The next writer needs the files of a handover at once, and a damaged copy may be unable to apply a round.
+			if r.role.isHandover || r.service.health.get().of(r.id).Damage != nil {
+				return r.files.Receive(ctx, arriving.name(), in)
+			}
+			return r.files.Append(ctx, arriving.name(), header.GetBatch().GetId(), in)
 		})
 	})
 }

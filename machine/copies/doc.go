@@ -8,7 +8,8 @@
 //
 // All apps that mount a volume run on its writer. A round is a btrfs snapshot that the writer takes after a change, and
 // sends as a difference. One copy gets each round. While it keeps up, the others get small changes less often, which
-// spares their disks.
+// spares their disks. A copy confirms a small round as soon as its store has logged it. The rounds of a handover are
+// applied at once.
 //
 // In a takeover, the copies first refuse further rounds from the old writer, and then say what they have. The next
 // writer starts from the newest round, which to a database looks like a power cut. Until the old writer has stopped its

@@ -140,6 +140,9 @@ func (e *evictor) holders() map[string]*holder {
 // candidates returns the snapshots of a volume that may be evicted, and that hold room which nothing else holds.
 func (e *evictor) candidates(ctx context.Context, store *btrfs.Store, h *holder) ([]candidate, error) {
 	files := store.Volume(h.id)
+	if err := files.ApplyLog(); err != nil {
+		return nil, err
+	}
 	stored, err := storedRounds(files)
 	if err != nil {
 		return nil, err

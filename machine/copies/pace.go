@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// This file spaces the rounds that no answer waits for. However small a round is, it writes hundreds of kilobytes of
-// metadata on each machine that gets it.
+// This file spaces the rounds that no answer waits for. However small a round is, its snapshot writes a hundred
+// kilobytes of metadata or more.
 
 const (
 	// roundInterval is the time from a round to the next one that no answer waits for. It leaves time to send that

@@ -65,13 +65,18 @@ func storedRounds(files *btrfs.Volume) (rounds, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the rounds: %w", err)
 	}
+	return roundsNamed(names), nil
+}
+
+// roundsNamed returns the rounds among some snapshots.
+func roundsNamed(names []string) rounds {
 	var set []round
 	for _, name := range names {
 		if r, ok := parseRound(name); ok {
 			set = append(set, r)
 		}
 	}
-	return newRounds(set...), nil
+	return newRounds(set...)
 }
 
 func (s rounds) proto() []*copiespb.Round {

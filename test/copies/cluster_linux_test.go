@@ -96,6 +96,7 @@ func newCluster(t *testing.T) *cluster {
 			HealthFile: filepath.Join(dir, "health"),
 			BootID:     bootID, API: m, Engine: m, Logger: hclog.New(&hclog.LoggerOptions{Name: name, Output: t.Output()}),
 		}
+		m.config.Store.ApplyInterval = 300 * time.Millisecond // Tests wait for the files of rounds.
 		noEngine := docker.Engine{Host: "unix://" + filepath.Join(dir, "none")}
 		m.config.Pauser = pause.New(noEngine, filepath.Join(dir, "paused"), m.config.Logger)
 		c.machines = append(c.machines, m)

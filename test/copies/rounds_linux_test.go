@@ -21,7 +21,7 @@ func (m *machine) script(text string) {
 	}
 }
 
-func TestARoundWhoseClonesFailIsSentWithoutThem(t *testing.T) {
+func TestClonesThatACopyCannotShareArrive(t *testing.T) {
 	t.Parallel()
 	for _, when := range []string{"by the writer", "in a handover"} {
 		t.Run(when, func(t *testing.T) {
@@ -37,10 +37,12 @@ func TestARoundWhoseClonesFailIsSentWithoutThem(t *testing.T) {
 			c.awaitWriter("a", "b", "c")
 			c.move("b")
 			c.awaitWriter("b", "a", "c")
-			before := a.received.Load()
+			before, limit := a.received.Load(), int64(1<<20)
 			if when == "in a handover" {
 				b.off()
-				b.script("cp --reflink table dump")
+				// "btrfs receive" gets so large a round, and refuses it until it comes without clones.
+				b.script("cp --reflink table dump; yes | head -c 5M >large")
+				limit += 2 * 5 << 20
 				c.move("a")
 				b.on()
 				c.awaitWriter("a", "b", "c")
@@ -48,7 +50,7 @@ func TestARoundWhoseClonesFailIsSentWithoutThem(t *testing.T) {
 				b.script("cp --reflink table dump")
 			}
 			c.await("the clone on a", func(*copiespb.Volume) bool { return a.has("dump", "row\nrow\n") })
-			if got := a.received.Load() - before; got < 65536 || got > 1<<20 {
+			if got := a.received.Load() - before; got > limit {
 				t.Errorf("a has received %d bytes for a clone of 64 KiB", got)
 			}
 		})
