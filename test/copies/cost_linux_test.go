@@ -35,11 +35,12 @@ type table struct {
 	file    *os.File
 }
 
-// startLarge is like start, with stores that are far from full.
+// startLarge is like start, with stores that are far from full, and that apply their logs as seldom as real ones.
 func startLarge(t *testing.T) *cluster {
 	c := newCluster(t)
 	for _, m := range c.machines {
 		m.config.Store.Limit = 8 << 30
+		m.config.Store.ApplyInterval = 0
 	}
 	c.switchOn()
 	c.awaitWriter("a", "b", "c")
@@ -72,10 +73,26 @@ func (t table) confirm() error {
 	return err
 }
 
-// written returns the KiB and the flushes that the device of the machine's store has got.
+// mountLog gives the log of the machine's store a device of its own, whose writes can be counted.
+func (m *machine) mountLog() {
+	t, dir := m.cluster.t, m.config.Store.File+".log"
+	const script = `truncate -s 256M "$1"; mkfs.ext4 -q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0 "$1"; mkdir "$0"; mount -o loop "$1" "$0"`
+	must.NoError(t, exec.Command("sh", "-ec", script, dir, dir+".img").Run())
+	t.Cleanup(func() { must.NoError(t, exec.Command("umount", "--lazy", dir).Run()) })
+}
+
+// written returns the KiB and the flushes that the machine's store has got, and its log if that has a device of its own.
 func (m *machine) written() (kib, flushes float64) {
-	t := m.cluster.t
-	device, err := exec.Command("findmnt", "--noheadings", "--output=SOURCE", m.config.Store.Dir).Output()
+	kib, flushes = writtenTo(m.cluster.t, m.config.Store.Dir)
+	if log := m.config.Store.File + ".log"; exec.Command("mountpoint", "--quiet", log).Run() == nil {
+		moreKiB, moreFlushes := writtenTo(m.cluster.t, log)
+		return kib + moreKiB, flushes + moreFlushes
+	}
+	return kib, flushes
+}
+
+func writtenTo(t *testing.T, mountPoint string) (kib, flushes float64) {
+	device, err := exec.Command("findmnt", "--noheadings", "--output=SOURCE", mountPoint).Output()
 	must.NoError(t, err)
 	stat, err := os.ReadFile("/sys/block/" + filepath.Base(strings.TrimSpace(string(device))) + "/stat")
 	must.NoError(t, err)
@@ -115,6 +132,9 @@ func TestCostOfARow(t *testing.T) {
 
 func testCostOfARow(t *testing.T, otherFiles int, hasBars bool) {
 	c := startLarge(t)
+	for _, m := range c.machines {
+		m.mountLog()
+	}
 	rows := c.newTable(volumeID, otherFiles)
 	c.post("last")
 	for _, m := range c.machines {
