@@ -150,6 +150,20 @@ func TestARunningStoreAppliesItsLog(t *testing.T) {
 	wantSame(t, l.path(""), l.copy.SnapshotPath(l.last))
 }
 
+// On some kernels, the old and the new value must fit into one node together.
+func TestALoggedAttributeCanGrow(t *testing.T) {
+	t.Parallel()
+	l := newLogging(t)
+	for _, size := range []int{2500, 3000} {
+		l.write("file", nil)
+		_ = unix.Removexattr(l.path("file"), "user.a") // At first it is missing.
+		must.NoError(t, unix.Setxattr(l.path("file"), "user.a", noise(size), 0))
+		l.append()
+	}
+	must.NoError(t, l.copy.ApplyLog())
+	wantSame(t, l.path(""), l.copy.SnapshotPath(l.last))
+}
+
 func TestBadRoundsAreNotLogged(t *testing.T) {
 	t.Parallel()
 	l := newLogging(t)
