@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -36,10 +35,10 @@ func applyRandomStreams(t *testing.T, seed uint64, rounds int) {
 		}
 		stream := p.stream(p.snapshot())
 		clones += len(btrfs.ClonedFiles(stream))
-		want := portableFilesIn(t, p.writer.SnapshotPath(p.last))
+		want := timedFilesIn(t, p.writer.SnapshotPath(p.last))
 		for _, dir := range dirs {
 			must.NoError(t, sendstream.Apply(dir, bytes.NewReader(stream), sendstream.Options{TempDir: filepath.Dir(dir)}))
-			got := portableFilesIn(t, dir)
+			got := timedFilesIn(t, dir)
 			for name := range want {
 				if got[name] != want[name] || len(got) != len(want) {
 					t.Fatalf("seed %d, %s: %s%s is %q, one of %d files; want %q, one of %d",
@@ -72,17 +71,13 @@ func otherFileSystems(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-// portableFilesIn is like filesIn, but without the number of links of directories, which btrfs does not count.
-func portableFilesIn(t *testing.T, dir string) map[string]string {
+// timedFilesIn is like filesIn, but also has the times of directories, links and special files.
+func timedFilesIn(t *testing.T, dir string) map[string]string {
 	files := filesIn(t, dir)
-	for name, text := range files {
+	for name := range files {
 		var stat unix.Stat_t
 		must.NoError(t, unix.Lstat(dir+name, &stat))
-		if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
-			files[name] = strings.Replace(text, fmt.Sprint(" links ", stat.Nlink), "", 1)
-		} else {
-			files[name] = fmt.Sprint(text, stat.Mtim.Nano())
-		}
+		files[name] += fmt.Sprint(stat.Mtim.Nano())
 	}
 	return files
 }
