@@ -46,6 +46,7 @@ func (c Config) logDir() string {
 // storeLog is the log of a store, with what each volume has in it.
 type storeLog struct {
 	*roundlog.Log
+	store    *Store
 	backlogs sync.Map // by the IDs of volumes
 
 	appended chan struct{} // has a value after an append
@@ -81,7 +82,7 @@ func (v *Volume) backlog() *backlog {
 }
 
 // openLog applies what a crash or a power cut has left in the log. A volume for which that fails keeps its entries.
-func (s *Store) openLog() error {
+func openLog(s *Store) error {
 	ids, err := s.Volumes()
 	if err != nil {
 		return err
@@ -107,7 +108,8 @@ func (s *Store) openLog() error {
 		return err
 	}
 	s.log = &storeLog{
-		Log: log, appended: make(chan struct{}, 1), filled: make(chan struct{}, 1), warning: rate.Sometimes{Interval: time.Minute},
+		Log: log, store: s,
+		appended: make(chan struct{}, 1), filled: make(chan struct{}, 1), warning: rate.Sometimes{Interval: time.Minute},
 	}
 	for id, watermark := range watermarks {
 		log.Advance(watermark)
@@ -131,39 +133,39 @@ func (s *Store) openLog() error {
 			b.deleted[name] = true
 		}
 	}
-	_ = s.applyLogs(allEntries) // Volume.Unapplied has the failures.
+	_ = s.log.apply(allEntries) // Volume.Unapplied has the failures.
 	return nil
 }
 
 // keepApplying applies the log some time after an append. It sleeps while the log is empty.
-func (s *Store) keepApplying(ctx context.Context) error {
+func (l *storeLog) keepApplying(ctx context.Context) error {
 	for {
-		if s.log.Held().Bytes == 0 {
+		if l.Held().Bytes == 0 {
 			select {
-			case <-s.log.appended:
+			case <-l.appended:
 				continue
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
 		select {
-		case <-time.After(cmp.Or(s.cfg.ApplyInterval, defaultApplyInterval)):
-		case <-s.log.filled:
+		case <-time.After(cmp.Or(l.store.cfg.ApplyInterval, defaultApplyInterval)):
+		case <-l.filled:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		s.log.fresh.Store(0)
-		_ = s.applyLogs(olderEntries) // Volume.Unapplied has the failures.
+		l.fresh.Store(0)
+		_ = l.apply(olderEntries) // Volume.Unapplied has the failures.
 	}
 }
 
-// applyLogs applies the entries of all volumes at the same time, so that their snapshots share commits.
-func (s *Store) applyLogs(choose func(*backlog) int) (failures error) {
+// apply applies the entries of all volumes at the same time, so that their snapshots share commits.
+func (l *storeLog) apply(choose func(*backlog) int) (failures error) {
 	var mu sync.Mutex
 	var volumes task.WaitGroup
-	for id := range s.log.backlogs.Range {
+	for id := range l.backlogs.Range {
 		volumes.Go(func() {
-			err := s.Volume(id.(string)).applyLog(choose)
+			err := l.store.Volume(id.(string)).applyLog(choose)
 			mu.Lock()
 			defer mu.Unlock()
 			failures = errors.Join(failures, err)
@@ -349,6 +351,24 @@ func (v *Volume) forgetEntries(b *backlog, watermark uint64) {
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.deleted, func(name string, _ bool) bool { return surplus[name] })
 	b.unlogged = slices.DeleteFunc(b.unlogged, func(name string) bool { return surplus[name] })
+}
+
+// dropEntries gives up all entries, and keeps a snapshot even if one with its name was deleted. The caller holds b.applying.
+func (v *Volume) dropEntries(b *backlog, kept string) error {
+	b.mu.Lock()
+	hasWatermark := b.hasWatermark
+	delete(b.deleted, kept)
+	b.unlogged = nil
+	b.mu.Unlock()
+	if !hasWatermark {
+		return nil
+	}
+	watermark := v.store.log.Sequence()
+	if err := v.setWatermark(watermark); err != nil {
+		return err
+	}
+	v.forgetEntries(b, watermark)
+	return nil
 }
 
 // deferDeletion reports whether the log may still need some snapshots, and then only marks them as deleted.

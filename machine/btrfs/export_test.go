@@ -106,7 +106,7 @@ func (s *Store) PretendTornWrites(tears bool) { s.tearsWrites = func(string) boo
 func LogDir(cfg Config) string { return cfg.logDir() }
 
 // ApplyOlderEntries does at once what Run does with the log in time.
-func (s *Store) ApplyOlderEntries() error { return s.applyLogs(olderEntries) }
+func (s *Store) ApplyOlderEntries() error { return s.log.apply(olderEntries) }
 
 // ApplyHalfway makes the snapshots of the first entries in the log, and stops there as if the power had been cut.
 func (v *Volume) ApplyHalfway(count int) error {

@@ -47,15 +47,9 @@ func (v *Volume) Replace(ctx context.Context, name string, r io.Reader) (err err
 	if err := v.forgetIdentity(name); err != nil {
 		return err
 	}
-	watermark := v.store.log.Sequence()
-	if err := v.setWatermark(watermark); err != nil {
+	if err := v.dropEntries(b, name); err != nil {
 		return err
 	}
-	b.mu.Lock()
-	delete(b.deleted, name)
-	b.unlogged = nil
-	b.mu.Unlock()
-	v.forgetEntries(b, watermark)
 	// Btrfs commits changes in their order, so no power cut can keep the deletions without the new name.
 	names, err := v.Snapshots()
 	if err != nil {

@@ -162,7 +162,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if !isReadOnly(s.top) {
 		s.flushError = flushOnCommit(s.cfg)
 	}
-	if err := s.openLog(); err != nil {
+	if err := openLog(s); err != nil {
 		return err
 	}
 	s.openedIn, err = commit(s.top)
@@ -201,7 +201,7 @@ func (s *Store) removeUnfinished() error {
 func (s *Store) Close() error {
 	var err error
 	if s.log != nil {
-		err = s.applyLogs(allEntries)
+		err = s.log.apply(allEntries)
 		err = errors.Join(err, s.log.Close())
 	}
 	if s.top != nil {

@@ -25,9 +25,9 @@ func UntilNextLook() time.Duration {
 // notices when the store hangs. It returns when ctx ends, and the store stays mounted.
 func (s *Store) Run(ctx context.Context) error {
 	if s.image == nil {
-		return task.Run(ctx, s.cleaner.run, s.keepProbing, s.keepApplying)
+		return task.Run(ctx, s.cleaner.run, s.keepProbing, s.log.keepApplying)
 	}
-	return task.Run(ctx, s.keepGrowing, s.keepShrinking, s.cleaner.run, s.keepProbing, s.keepApplying)
+	return task.Run(ctx, s.keepGrowing, s.keepShrinking, s.cleaner.run, s.keepProbing, s.log.keepApplying)
 }
 
 // keepGrowing looks at the store's room often while something writes to it, and seldom otherwise.

@@ -36,7 +36,7 @@ type receiver struct {
 // copy takes the rounds of the role's sender until ctx ends. The source of a handover sends instead.
 func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume, r role) error {
 	h.warn(ctx, "failed to apply the newest rounds", files.ApplyLog())
-	_, failure := h.noteUnapplied(files)
+	_, failure := noteUnapplied(h, files)
 	if failure != nil && r.isHandover {
 		// The machine cannot send its newest round, and an older one would pass for all that it has confirmed.
 		h.report(func(holding *copiespb.Holding) { markBroken(holding, v) })
@@ -113,7 +113,7 @@ func (r *receiver) serve(ctx context.Context, fn func(context.Context) error) (*
 		r.report(func(h *copiespb.Holding) { h.Round = r.role.offer(stored).proto() })
 	}
 	// A sender that saw the unapplied rounds would count them as confirmed. But it rebuilds only a copy that answers.
-	unapplied, _ := r.noteUnapplied(r.files)
+	unapplied, _ := noteUnapplied(r.holder, r.files)
 	return &linkpb.RoundsResponse{Rounds: stored.without(unapplied).proto()}, nil
 }
 
@@ -123,7 +123,7 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	if header.GetVolume().GetRebuild() {
 		return r.rebuild(ctx, first, stream)
 	}
-	if _, failure := r.noteUnapplied(r.files); failure != nil {
+	if _, failure := noteUnapplied(r.holder, r.files); failure != nil {
 		r.report(func(h *copiespb.Holding) { h.Problem = describe(failure) })
 		return failure
 	}

@@ -16,7 +16,7 @@ const unappliedFile = "(its newest changes)"
 
 // noteUnapplied returns the rounds that the store has failed to apply, and why. It records them as damage, until the
 // store succeeds after all.
-func (h *holder) noteUnapplied(files *btrfs.Volume) (rounds, error) {
+func noteUnapplied(h *holder, files *btrfs.Volume) (rounds, error) {
 	names, failure := files.Unapplied()
 	known := h.service.health.get().of(h.id).Damage
 	isRecorded := known != nil && slices.Equal(known.Files, []string{unappliedFile})
