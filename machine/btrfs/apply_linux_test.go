@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -74,10 +75,11 @@ func otherFileSystems(t *testing.T) (dirs []string) {
 // timedFilesIn is like filesIn, but also has the times of directories, links and special files.
 func timedFilesIn(t *testing.T, dir string) map[string]string {
 	files := filesIn(t, dir)
+	secondACL := regexp.MustCompile(`trusted\.SGI_ACL_\S+ `) // XFS also shows each ACL in its own format.
 	for name := range files {
 		var stat unix.Stat_t
 		must.NoError(t, unix.Lstat(dir+name, &stat))
-		files[name] += fmt.Sprint(stat.Mtim.Nano())
+		files[name] = secondACL.ReplaceAllString(files[name], "") + fmt.Sprint(stat.Mtim.Nano())
 	}
 	return files
 }
