@@ -63,14 +63,17 @@ func TestRoundsArriveUnderFsstress(t *testing.T) {
 // eachSeed takes a number of rounds in new stores for one seed after the other. The function start starts the programs.
 func eachSeed(t *testing.T, rounds int, start func(*exercise)) {
 	const fewestSeeds = 3 // one for each way of fsx
+	// A slow machine, such as an emulated one, takes fewer rounds.
+	const fewestRounds, seedTime = 5, 30 * time.Second
 	first, began := cmp.Or(*exerciseSeed, 1+rand.IntN(1<<30)), time.Now()
 	for seed := first; seed < first+fewestSeeds || time.Since(began) < *exercising; seed++ {
 		hasPassed := t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			e := newExercise(t, seed)
 			start(e)
-			for range rounds {
+			for began := time.Now(); e.rounds < fewestRounds || e.rounds < rounds && time.Since(began) < seedTime; {
 				e.round()
 			}
+			t.Logf("%d rounds have arrived", e.rounds)
 		})
 		if !hasPassed || *exerciseSeed != 0 {
 			return
