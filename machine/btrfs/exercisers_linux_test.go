@@ -89,13 +89,16 @@ type exercise struct {
 
 	parent     string // of the newest snapshot
 	lastStream []byte
-	replayed   string // a directory outside of the stores, to which each stream is applied too
+	replayed   string        // a directory outside of the stores, to which each stream is applied too
+	logged     *btrfs.Volume // another copy, which appends small rounds to its log
 }
 
 func newExercise(t *testing.T, seed int) *exercise {
 	writer, _ := growing(t)
 	copied, _ := growing(t)
-	return &exercise{pair: pairOf(t, writer, copied, "v"), seed: seed, replayed: t.TempDir()}
+	return &exercise{
+		pair: pairOf(t, writer, copied, "v"), seed: seed, replayed: t.TempDir(), logged: copied.Volume("logged"),
+	}
 }
 
 // start runs a program in the live subvolume until the test ends.
@@ -180,9 +183,22 @@ func (e *exercise) round() {
 	options := sendstream.Options{TempDir: e.t.TempDir()}
 	must.NoError(e.t, sendstream.Apply(e.replayed, bytes.NewReader(e.lastStream), options))
 	wantSame(e.t, e.writer.SnapshotPath(e.last), e.replayed)
+	e.appendToLog()
 	if e.parent != "" {
 		must.NoError(e.t, e.writer.Delete(e.parent))
 		must.NoError(e.t, e.copy.Delete(e.parent))
+	}
+}
+
+// appendToLog passes the newest stream to the copy with a log, and compares that copy after every fifth round.
+func (e *exercise) appendToLog() {
+	must.NoError(e.t, e.logged.Append(e.t.Context(), e.last, "", bytes.NewReader(e.lastStream)))
+	if e.parent != "" {
+		must.NoError(e.t, e.logged.Delete(e.parent))
+	}
+	if e.rounds%5 == 0 {
+		must.NoError(e.t, e.logged.ApplyLog())
+		wantSame(e.t, e.writer.SnapshotPath(e.last), e.logged.SnapshotPath(e.last))
 	}
 }
 
@@ -210,6 +226,9 @@ func (e *exercise) keepAfterFailure() {
 	must.NoError(e.t, os.WriteFile(filepath.Join(dir, "stream"), e.lastStream, 0o600))
 	trees := map[string]string{
 		"writer": e.writer.SnapshotPath(e.last), "copy": e.copy.SnapshotPath(e.last), "replayed": e.replayed,
+	}
+	if _, err := os.Stat(e.logged.SnapshotPath(e.last)); err == nil {
+		trees["logged"] = e.logged.SnapshotPath(e.last)
 	}
 	if e.parent != "" {
 		trees["parent"] = e.writer.SnapshotPath(e.parent)
