@@ -47,7 +47,7 @@ func Releases() []ReleaseRow {
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 7},
-			Changes: "With node version 7, uploads, backups and drains wait or are refused " +
+			Changes: "With node version 7, the bucket gets a journal. Uploads, backups and drains wait or are refused " +
 				"while a workspace is updated, restored or imported.",
 		},
 	}, linkedReleases()...)

@@ -17,6 +17,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	backuppb "waypoint/api/backuppb"
+	journalpb "waypoint/api/journalpb"
 	_ "waypoint/api/policypb"
 )
 
@@ -66,9 +67,13 @@ type Settings struct {
 	// cleared_folder is the newest folder whose mark an admin has cleared.
 	ClearedFolder string `protobuf:"bytes,908,opt,name=cleared_folder,json=clearedFolder,proto3" json:"cleared_folder,omitempty"`
 	// gateway_keys is not in answers.
-	GatewayKeys   *GatewayKeys `protobuf:"bytes,909,opt,name=gateway_keys,json=gatewayKeys,proto3" json:"gateway_keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	GatewayKeys *GatewayKeys `protobuf:"bytes,909,opt,name=gateway_keys,json=gatewayKeys,proto3" json:"gateway_keys,omitempty"`
+	// journal_troubles is sorted by project and workspace. It is not in answers.
+	JournalTroubles []*journalpb.Trouble `protobuf:"bytes,910,rep,name=journal_troubles,json=journalTroubles,proto3" json:"journal_troubles,omitempty"`
+	// journal_uploads has the last 30 days on which the journals have written to the bucket, oldest first.
+	JournalUploads []*journalpb.Uploads `protobuf:"bytes,911,rep,name=journal_uploads,json=journalUploads,proto3" json:"journal_uploads,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -230,6 +235,20 @@ func (x *Settings) GetClearedFolder() string {
 func (x *Settings) GetGatewayKeys() *GatewayKeys {
 	if x != nil {
 		return x.GatewayKeys
+	}
+	return nil
+}
+
+func (x *Settings) GetJournalTroubles() []*journalpb.Trouble {
+	if x != nil {
+		return x.JournalTroubles
+	}
+	return nil
+}
+
+func (x *Settings) GetJournalUploads() []*journalpb.Uploads {
+	if x != nil {
+		return x.JournalUploads
 	}
 	return nil
 }
@@ -476,7 +495,11 @@ type Schedule struct {
 	// min_keep is how long backups are kept at least, whatever project files say.
 	MinKeep *durationpb.Duration `protobuf:"bytes,2,opt,name=min_keep,json=minKeep,proto3" json:"min_keep,omitempty"`
 	// test_every is the time between restore tests. Without it, or with zero, that depends on the size of the data.
-	TestEvery     *durationpb.Duration `protobuf:"bytes,3,opt,name=test_every,json=testEvery,proto3" json:"test_every,omitempty"`
+	TestEvery *durationpb.Duration `protobuf:"bytes,3,opt,name=test_every,json=testEvery,proto3" json:"test_every,omitempty"`
+	// journal_every is the time between the entries of a journal. Zero switches the journals off.
+	JournalEvery *durationpb.Duration `protobuf:"bytes,4,opt,name=journal_every,json=journalEvery,proto3" json:"journal_every,omitempty"`
+	// journal_keep is how long the entries are kept.
+	JournalKeep   *durationpb.Duration `protobuf:"bytes,5,opt,name=journal_keep,json=journalKeep,proto3" json:"journal_keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -528,6 +551,20 @@ func (x *Schedule) GetMinKeep() *durationpb.Duration {
 func (x *Schedule) GetTestEvery() *durationpb.Duration {
 	if x != nil {
 		return x.TestEvery
+	}
+	return nil
+}
+
+func (x *Schedule) GetJournalEvery() *durationpb.Duration {
+	if x != nil {
+		return x.JournalEvery
+	}
+	return nil
+}
+
+func (x *Schedule) GetJournalKeep() *durationpb.Duration {
+	if x != nil {
+		return x.JournalKeep
 	}
 	return nil
 }
@@ -785,9 +822,11 @@ type Site struct {
 	// problem says why the workspace is not restored with the cluster.
 	Problem string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
 	// left_out says for display what the checkpoint does not bring back.
-	LeftOut       []string `protobuf:"bytes,6,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
-	HasVolumes    bool     `protobuf:"varint,7,opt,name=has_volumes,json=hasVolumes,proto3" json:"has_volumes,omitempty"`
-	HasDatabases  bool     `protobuf:"varint,8,opt,name=has_databases,json=hasDatabases,proto3" json:"has_databases,omitempty"`
+	LeftOut      []string `protobuf:"bytes,6,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	HasVolumes   bool     `protobuf:"varint,7,opt,name=has_volumes,json=hasVolumes,proto3" json:"has_volumes,omitempty"`
+	HasDatabases bool     `protobuf:"varint,8,opt,name=has_databases,json=hasDatabases,proto3" json:"has_databases,omitempty"`
+	// has_journal is true if the journal goes on from that checkpoint.
+	HasJournal    bool `protobuf:"varint,900,opt,name=has_journal,json=hasJournal,proto3" json:"has_journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -878,11 +917,18 @@ func (x *Site) GetHasDatabases() bool {
 	return false
 }
 
+func (x *Site) GetHasJournal() bool {
+	if x != nil {
+		return x.HasJournal
+	}
+	return false
+}
+
 var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\b\n" +
+	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfe\t\n" +
 	"\bSettings\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12%\n" +
 	"\x0esealed_secrets\x18\x02 \x01(\fR\rsealedSecrets\x12\x16\n" +
@@ -903,7 +949,9 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\tdownloads\x18\x8a\a \x03(\v2\x19.waypoint.bucket.DownloadR\tdownloads\x129\n" +
 	"\tsuccessor\x18\x8b\a \x01(\v2\x1a.waypoint.bucket.SuccessorR\tsuccessor\x12&\n" +
 	"\x0ecleared_folder\x18\x8c\a \x01(\tR\rclearedFolder\x12@\n" +
-	"\fgateway_keys\x18\x8d\a \x01(\v2\x1c.waypoint.bucket.GatewayKeysR\vgatewayKeys\x1aU\n" +
+	"\fgateway_keys\x18\x8d\a \x01(\v2\x1c.waypoint.bucket.GatewayKeysR\vgatewayKeys\x12M\n" +
+	"\x10journal_troubles\x18\x8e\a \x03(\v2\x19.waypoint.journal.TroubleB\x06\x80\xe1\x18\x80\x80\x04R\x0fjournalTroubles\x12C\n" +
+	"\x0fjournal_uploads\x18\x8f\a \x03(\v2\x19.waypoint.journal.UploadsR\x0ejournalUploads\x1aU\n" +
 	"\vReadAtEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\x1a<\n" +
@@ -930,12 +978,14 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"revoked_at\x18\x03 \x03(\v2+.waypoint.bucket.GatewayKeys.RevokedAtEntryB\x06\x80\xe1\x18\x80\x80\x04R\trevokedAt\x1aX\n" +
 	"\x0eRevokedAtEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\xab\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\xa9\x02\n" +
 	"\bSchedule\x12/\n" +
 	"\x05every\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05every\x124\n" +
 	"\bmin_keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aminKeep\x128\n" +
 	"\n" +
-	"test_every\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\ttestEvery\"\xb8\x01\n" +
+	"test_every\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\ttestEvery\x12>\n" +
+	"\rjournal_every\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fjournalEvery\x12<\n" +
+	"\fjournal_keep\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\vjournalKeep\"\xb8\x01\n" +
 	"\aSecrets\x12\"\n" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\x02 \x01(\tR\x0fsecretAccessKey\x12\x1a\n" +
@@ -956,7 +1006,7 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\x05sites\x18\x82\x05 \x03(\v2\x15.waypoint.bucket.SiteB\x06\x80\xe1\x18\x80\x80\x04R\x05sites\x12\x1b\n" +
 	"\bunsigned\x18\x84\a \x01(\bR\bunsigned\x12$\n" +
 	"\roriginal_runs\x18\x85\a \x01(\bR\foriginalRuns\x12\"\n" +
-	"\fmark_cleared\x18\x86\a \x01(\bR\vmarkCleared\"\xa8\x02\n" +
+	"\fmark_cleared\x18\x86\a \x01(\bR\vmarkCleared\"\xca\x02\n" +
 	"\x04Site\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12#\n" +
@@ -967,7 +1017,9 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80 R\aleftOut\x12\x1f\n" +
 	"\vhas_volumes\x18\a \x01(\bR\n" +
 	"hasVolumes\x12#\n" +
-	"\rhas_databases\x18\b \x01(\bR\fhasDatabasesB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
+	"\rhas_databases\x18\b \x01(\bR\fhasDatabases\x12 \n" +
+	"\vhas_journal\x18\x84\a \x01(\bR\n" +
+	"hasJournalB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
 
 var (
 	file_api_bucketpb_bucket_proto_rawDescOnce sync.Once
@@ -999,8 +1051,10 @@ var file_api_bucketpb_bucket_proto_goTypes = []any{
 	(*backuppb.Store)(nil),        // 13: waypoint.backup.Store
 	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 	(*backuppb.Status)(nil),       // 15: waypoint.backup.Status
-	(*backuppb.Failure)(nil),      // 16: waypoint.backup.Failure
-	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*journalpb.Trouble)(nil),     // 16: waypoint.journal.Trouble
+	(*journalpb.Uploads)(nil),     // 17: waypoint.journal.Uploads
+	(*backuppb.Failure)(nil),      // 18: waypoint.backup.Failure
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
 }
 var file_api_bucketpb_bucket_proto_depIdxs = []int32{
 	13, // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
@@ -1014,29 +1068,33 @@ var file_api_bucketpb_bucket_proto_depIdxs = []int32{
 	2,  // 8: waypoint.bucket.Settings.downloads:type_name -> waypoint.bucket.Download
 	3,  // 9: waypoint.bucket.Settings.successor:type_name -> waypoint.bucket.Successor
 	4,  // 10: waypoint.bucket.Settings.gateway_keys:type_name -> waypoint.bucket.GatewayKeys
-	14, // 11: waypoint.bucket.Audit.checked_at:type_name -> google.protobuf.Timestamp
-	16, // 12: waypoint.bucket.Audit.failure:type_name -> waypoint.backup.Failure
-	14, // 13: waypoint.bucket.Download.day:type_name -> google.protobuf.Timestamp
-	14, // 14: waypoint.bucket.Successor.restored_at:type_name -> google.protobuf.Timestamp
-	14, // 15: waypoint.bucket.GatewayKeys.issued_at:type_name -> google.protobuf.Timestamp
-	14, // 16: waypoint.bucket.GatewayKeys.valid_from:type_name -> google.protobuf.Timestamp
-	12, // 17: waypoint.bucket.GatewayKeys.revoked_at:type_name -> waypoint.bucket.GatewayKeys.RevokedAtEntry
-	17, // 18: waypoint.bucket.Schedule.every:type_name -> google.protobuf.Duration
-	17, // 19: waypoint.bucket.Schedule.min_keep:type_name -> google.protobuf.Duration
-	17, // 20: waypoint.bucket.Schedule.test_every:type_name -> google.protobuf.Duration
-	7,  // 21: waypoint.bucket.Secrets.earlier:type_name -> waypoint.bucket.EarlierIdentity
-	14, // 22: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
-	14, // 23: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
-	14, // 24: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
-	9,  // 25: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
-	14, // 26: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
-	14, // 27: waypoint.bucket.Settings.ReadAtEntry.value:type_name -> google.protobuf.Timestamp
-	14, // 28: waypoint.bucket.GatewayKeys.RevokedAtEntry.value:type_name -> google.protobuf.Timestamp
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	16, // 11: waypoint.bucket.Settings.journal_troubles:type_name -> waypoint.journal.Trouble
+	17, // 12: waypoint.bucket.Settings.journal_uploads:type_name -> waypoint.journal.Uploads
+	14, // 13: waypoint.bucket.Audit.checked_at:type_name -> google.protobuf.Timestamp
+	18, // 14: waypoint.bucket.Audit.failure:type_name -> waypoint.backup.Failure
+	14, // 15: waypoint.bucket.Download.day:type_name -> google.protobuf.Timestamp
+	14, // 16: waypoint.bucket.Successor.restored_at:type_name -> google.protobuf.Timestamp
+	14, // 17: waypoint.bucket.GatewayKeys.issued_at:type_name -> google.protobuf.Timestamp
+	14, // 18: waypoint.bucket.GatewayKeys.valid_from:type_name -> google.protobuf.Timestamp
+	12, // 19: waypoint.bucket.GatewayKeys.revoked_at:type_name -> waypoint.bucket.GatewayKeys.RevokedAtEntry
+	19, // 20: waypoint.bucket.Schedule.every:type_name -> google.protobuf.Duration
+	19, // 21: waypoint.bucket.Schedule.min_keep:type_name -> google.protobuf.Duration
+	19, // 22: waypoint.bucket.Schedule.test_every:type_name -> google.protobuf.Duration
+	19, // 23: waypoint.bucket.Schedule.journal_every:type_name -> google.protobuf.Duration
+	19, // 24: waypoint.bucket.Schedule.journal_keep:type_name -> google.protobuf.Duration
+	7,  // 25: waypoint.bucket.Secrets.earlier:type_name -> waypoint.bucket.EarlierIdentity
+	14, // 26: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
+	14, // 27: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 28: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
+	9,  // 29: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
+	14, // 30: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
+	14, // 31: waypoint.bucket.Settings.ReadAtEntry.value:type_name -> google.protobuf.Timestamp
+	14, // 32: waypoint.bucket.GatewayKeys.RevokedAtEntry.value:type_name -> google.protobuf.Timestamp
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_api_bucketpb_bucket_proto_init() }

@@ -51,6 +51,7 @@ func (x *Settings) Public() *Settings {
 	public.SealedSecrets = nil
 	public.Abandoned = nil
 	public.GatewayKeys = nil
+	public.JournalTroubles = nil
 	return public
 }
 

@@ -1,8 +1,11 @@
 package checkpointpb
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
+
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 // Trouble says why users cannot rely on the backups of the workspace, or returns "".
@@ -11,6 +14,11 @@ func (x *WorkspaceStatus) Trouble() string {
 		return "it has no complete backup yet"
 	}
 	return x.GetProblem()
+}
+
+// NewestData returns the time of the data that the bucket would bring back, with the journal. It may be nil.
+func (x *WorkspaceStatus) NewestData() *timestamppb.Timestamp {
+	return cmp.Or(x.GetJournalTo(), x.GetRestorableTo())
 }
 
 // Notes returns sentences about the limits of the workspace's backups.
@@ -23,6 +31,9 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	}
 	if failure := x.GetStatus().UnresolvedFailure(); failure != nil && !strings.Contains(x.GetProblem(), failure.GetError()) {
 		notes = append(notes, "The last backup has failed: "+strings.Join(strings.Fields(failure.GetError()), " ")+".")
+	}
+	if note := x.GetJournalNote(); note != "" && !strings.Contains(x.GetProblem(), note) {
+		notes = append(notes, "The journal does not reach up to now: "+note+".")
 	}
 	if x.GetTestOff() {
 		notes = append(notes, "The weekly test is off.")

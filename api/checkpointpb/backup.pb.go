@@ -423,8 +423,11 @@ type StatusResponse struct {
 	StoredBytes uint64                 `protobuf:"varint,901,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
 	// downloaded_bytes is what the servers have read from the bucket in the last 30 days.
 	DownloadedBytes uint64 `protobuf:"varint,902,opt,name=downloaded_bytes,json=downloadedBytes,proto3" json:"downloaded_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// journal_objects and journal_bytes are what the journals have uploaded in that time.
+	JournalObjects uint64 `protobuf:"varint,903,opt,name=journal_objects,json=journalObjects,proto3" json:"journal_objects,omitempty"`
+	JournalBytes   uint64 `protobuf:"varint,904,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -513,6 +516,20 @@ func (x *StatusResponse) GetDownloadedBytes() uint64 {
 	return 0
 }
 
+func (x *StatusResponse) GetJournalObjects() uint64 {
+	if x != nil {
+		return x.JournalObjects
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetJournalBytes() uint64 {
+	if x != nil {
+		return x.JournalBytes
+	}
+	return 0
+}
+
 // WorkspaceStatus says how the backups of a workspace are going.
 type WorkspaceStatus struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -535,7 +552,11 @@ type WorkspaceStatus struct {
 	// test_obstacle says why a restore test that is due cannot run.
 	TestObstacle string `protobuf:"bytes,650,opt,name=test_obstacle,json=testObstacle,proto3" json:"test_obstacle,omitempty"`
 	// test_off is true if the weekly test of the whole workspace is turned off.
-	TestOff       bool `protobuf:"varint,651,opt,name=test_off,json=testOff,proto3" json:"test_off,omitempty"`
+	TestOff bool `protobuf:"varint,651,opt,name=test_off,json=testOff,proto3" json:"test_off,omitempty"`
+	// journal_to is how far the journal reaches beyond restorable_to. It is unset if it does not, or if that is unknown.
+	JournalTo *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=journal_to,json=journalTo,proto3" json:"journal_to,omitempty"`
+	// journal_note says why journal_to is unset or does not advance, unless the workspace has no journal.
+	JournalNote   string `protobuf:"bytes,901,opt,name=journal_note,json=journalNote,proto3" json:"journal_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,6 +673,20 @@ func (x *WorkspaceStatus) GetTestOff() bool {
 		return x.TestOff
 	}
 	return false
+}
+
+func (x *WorkspaceStatus) GetJournalTo() *timestamppb.Timestamp {
+	if x != nil {
+		return x.JournalTo
+	}
+	return nil
+}
+
+func (x *WorkspaceStatus) GetJournalNote() string {
+	if x != nil {
+		return x.JournalNote
+	}
+	return ""
 }
 
 type SetTestRequest struct {
@@ -889,7 +924,7 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\x10LeaveOutResponse\"G\n" +
 	"\rStatusRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
-	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\x9a\x03\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\xea\x03\n" +
 	"\x0eStatusResponse\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12;\n" +
 	"\vmanifest_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -902,7 +937,9 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\n" +
 	"checked_at\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x12\"\n" +
 	"\fstored_bytes\x18\x85\a \x01(\x04R\vstoredBytes\x12*\n" +
-	"\x10downloaded_bytes\x18\x86\a \x01(\x04R\x0fdownloadedBytes\"\x9f\x03\n" +
+	"\x10downloaded_bytes\x18\x86\a \x01(\x04R\x0fdownloadedBytes\x12(\n" +
+	"\x0fjournal_objects\x18\x87\a \x01(\x04R\x0ejournalObjects\x12$\n" +
+	"\rjournal_bytes\x18\x88\a \x01(\x04R\fjournalBytes\"\xff\x03\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -916,7 +953,10 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\x04host\x18\n" +
 	" \x01(\tR\x04host\x12$\n" +
 	"\rtest_obstacle\x18\x8a\x05 \x01(\tR\ftestObstacle\x12\x1a\n" +
-	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\"Z\n" +
+	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\x12:\n" +
+	"\n" +
+	"journal_to\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\tjournalTo\x12\"\n" +
+	"\fjournal_note\x18\x85\a \x01(\tR\vjournalNote\"Z\n" +
 	"\x0eSetTestRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
@@ -993,23 +1033,24 @@ var file_api_checkpointpb_backup_proto_depIdxs = []int32{
 	17, // 10: waypoint.checkpoint.StatusResponse.checked_at:type_name -> google.protobuf.Timestamp
 	17, // 11: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
 	19, // 12: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
-	6,  // 13: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
-	2,  // 14: waypoint.checkpoint.BackupService.Verify:input_type -> waypoint.checkpoint.VerifyRequest
-	0,  // 15: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
-	4,  // 16: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
-	9,  // 17: waypoint.checkpoint.BackupService.SetTest:input_type -> waypoint.checkpoint.SetTestRequest
-	11, // 18: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
-	7,  // 19: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
-	3,  // 20: waypoint.checkpoint.BackupService.Verify:output_type -> waypoint.checkpoint.VerifyResponse
-	1,  // 21: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
-	5,  // 22: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
-	10, // 23: waypoint.checkpoint.BackupService.SetTest:output_type -> waypoint.checkpoint.SetTestResponse
-	12, // 24: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
-	19, // [19:25] is the sub-list for method output_type
-	13, // [13:19] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	17, // 13: waypoint.checkpoint.WorkspaceStatus.journal_to:type_name -> google.protobuf.Timestamp
+	6,  // 14: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
+	2,  // 15: waypoint.checkpoint.BackupService.Verify:input_type -> waypoint.checkpoint.VerifyRequest
+	0,  // 16: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
+	4,  // 17: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
+	9,  // 18: waypoint.checkpoint.BackupService.SetTest:input_type -> waypoint.checkpoint.SetTestRequest
+	11, // 19: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
+	7,  // 20: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
+	3,  // 21: waypoint.checkpoint.BackupService.Verify:output_type -> waypoint.checkpoint.VerifyResponse
+	1,  // 22: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
+	5,  // 23: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
+	10, // 24: waypoint.checkpoint.BackupService.SetTest:output_type -> waypoint.checkpoint.SetTestResponse
+	12, // 25: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
+	20, // [20:26] is the sub-list for method output_type
+	14, // [14:20] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_backup_proto_init() }

@@ -26,6 +26,15 @@ func (x *Checkpoint) Database(name string) *Database {
 	return nil
 }
 
+// Deployments returns the IDs of the deployments that served, by the names of their apps.
+func (x *Checkpoint) Deployments() map[string]string {
+	ids := map[string]string{}
+	for _, app := range x.GetApps() {
+		ids[app.GetName()] = app.GetDeploymentId()
+	}
+	return ids
+}
+
 // Stores returns the repositories that have the checkpoint's volumes and databases.
 func (x *Checkpoint) Stores() (stores []*backuppb.Store) {
 	for _, v := range x.GetVolumes() {

@@ -21,6 +21,7 @@ import (
 	copiespb "waypoint/api/copiespb"
 	databasepb "waypoint/api/databasepb"
 	hostnamepb "waypoint/api/hostnamepb"
+	journalpb "waypoint/api/journalpb"
 	_ "waypoint/api/policypb"
 	projectpb "waypoint/api/projectpb"
 )
@@ -129,7 +130,9 @@ type Checkpoint struct {
 	PrecedesShrinking bool `protobuf:"varint,904,opt,name=precedes_shrinking,json=precedesShrinking,proto3" json:"precedes_shrinking,omitempty"`
 	// missing has the parts of which the cluster's bucket has lost objects. Such a checkpoint does not count as a backup
 	// of its workspace, until they are back.
-	Missing       []*Missing `protobuf:"bytes,905,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Missing `protobuf:"bytes,905,rep,name=missing,proto3" json:"missing,omitempty"`
+	// journal is set while the bucket has entries that go on from the checkpoint. The checkpoint is not thinned out then.
+	Journal       *journalpb.Base `protobuf:"bytes,906,opt,name=journal,proto3" json:"journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -335,6 +338,13 @@ func (x *Checkpoint) GetPrecedesShrinking() bool {
 func (x *Checkpoint) GetMissing() []*Missing {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetJournal() *journalpb.Base {
+	if x != nil {
+		return x.Journal
 	}
 	return nil
 }
@@ -1051,7 +1061,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\b\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\t\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1081,7 +1091,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\boriginal\x18\x86\a \x01(\v2\x1d.waypoint.checkpoint.OriginalR\boriginal\x12\x1e\n" +
 	"\x06shrunk\x18\x87\a \x03(\tB\x05\x80\xe1\x18\x80\x10R\x06shrunk\x12.\n" +
 	"\x12precedes_shrinking\x18\x88\a \x01(\bR\x11precedesShrinking\x12>\n" +
-	"\amissing\x18\x89\a \x03(\v2\x1c.waypoint.checkpoint.MissingB\x05\x80\xe1\x18\x80 R\amissing\"\x8f\x01\n" +
+	"\amissing\x18\x89\a \x03(\v2\x1c.waypoint.checkpoint.MissingB\x05\x80\xe1\x18\x80 R\amissing\x121\n" +
+	"\ajournal\x18\x8a\a \x01(\v2\x16.waypoint.journal.BaseR\ajournal\"\x8f\x01\n" +
 	"\aMissing\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1b\n" +
@@ -1179,13 +1190,14 @@ var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),     // 11: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),       // 12: google.protobuf.Duration
 	(backuppb.Reason)(0),              // 13: waypoint.backup.Reason
-	(*configpb.Variable)(nil),         // 14: waypoint.config.Variable
-	(*projectpb.GeneratedSecret)(nil), // 15: waypoint.project.GeneratedSecret
-	(*hostnamepb.Hostname)(nil),       // 16: waypoint.hostname.Hostname
-	(*projectpb.Variable)(nil),        // 17: waypoint.project.Variable
-	(*copiespb.Options)(nil),          // 18: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 19: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 20: waypoint.backup.Store
+	(*journalpb.Base)(nil),            // 14: waypoint.journal.Base
+	(*configpb.Variable)(nil),         // 15: waypoint.config.Variable
+	(*projectpb.GeneratedSecret)(nil), // 16: waypoint.project.GeneratedSecret
+	(*hostnamepb.Hostname)(nil),       // 17: waypoint.hostname.Hostname
+	(*projectpb.Variable)(nil),        // 18: waypoint.project.Variable
+	(*copiespb.Options)(nil),          // 19: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 20: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 21: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	11, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
@@ -1200,22 +1212,23 @@ var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	13, // 9: waypoint.checkpoint.Checkpoint.reason:type_name -> waypoint.backup.Reason
 	3,  // 10: waypoint.checkpoint.Checkpoint.original:type_name -> waypoint.checkpoint.Original
 	2,  // 11: waypoint.checkpoint.Checkpoint.missing:type_name -> waypoint.checkpoint.Missing
-	4,  // 12: waypoint.checkpoint.Original.kept:type_name -> waypoint.checkpoint.Kept
-	0,  // 13: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
-	14, // 14: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
-	15, // 15: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
-	16, // 16: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
-	17, // 17: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
-	18, // 18: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	9,  // 19: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	19, // 20: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	9,  // 21: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	20, // 22: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	14, // 12: waypoint.checkpoint.Checkpoint.journal:type_name -> waypoint.journal.Base
+	4,  // 13: waypoint.checkpoint.Original.kept:type_name -> waypoint.checkpoint.Kept
+	0,  // 14: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
+	15, // 15: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
+	16, // 16: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
+	17, // 17: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
+	18, // 18: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
+	19, // 19: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	9,  // 20: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	20, // 21: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	9,  // 22: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	21, // 23: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }

@@ -32,6 +32,7 @@ import (
 	gitpb "waypoint/api/gitpb"
 	hostnamepb "waypoint/api/hostnamepb"
 	jobpb "waypoint/api/jobpb"
+	journalpb "waypoint/api/journalpb"
 	lockpb "waypoint/api/lockpb"
 	machinepb "waypoint/api/machinepb"
 	notifypb "waypoint/api/notifypb"
@@ -103,7 +104,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -282,6 +283,8 @@ type Command struct {
 	//	*Command_RestoreEnd
 	//	*Command_BucketReport
 	//	*Command_CheckpointsAudit
+	//	*Command_JournalBase
+	//	*Command_JournalReport
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
 	//	*Command_MachineReport
@@ -1404,6 +1407,24 @@ func (x *Command) GetCheckpointsAudit() *CheckpointsAudit {
 	return nil
 }
 
+func (x *Command) GetJournalBase() *JournalBase {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_JournalBase); ok {
+			return x.JournalBase
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetJournalReport() *JournalReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_JournalReport); ok {
+			return x.JournalReport
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineRegister() *MachineRegister {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineRegister); ok {
@@ -2161,6 +2182,14 @@ type Command_CheckpointsAudit struct {
 	CheckpointsAudit *CheckpointsAudit `protobuf:"bytes,901,opt,name=checkpoints_audit,json=checkpointsAudit,proto3,oneof"` // 7
 }
 
+type Command_JournalBase struct {
+	JournalBase *JournalBase `protobuf:"bytes,902,opt,name=journal_base,json=journalBase,proto3,oneof"` // 7
+}
+
+type Command_JournalReport struct {
+	JournalReport *JournalReport `protobuf:"bytes,903,opt,name=journal_report,json=journalReport,proto3,oneof"` // 7
+}
+
 type Command_MachineRegister struct {
 	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
 }
@@ -2520,6 +2549,10 @@ func (*Command_RestoreEnd) isCommand_Kind() {}
 func (*Command_BucketReport) isCommand_Kind() {}
 
 func (*Command_CheckpointsAudit) isCommand_Kind() {}
+
+func (*Command_JournalBase) isCommand_Kind() {}
+
+func (*Command_JournalReport) isCommand_Kind() {}
 
 func (*Command_MachineRegister) isCommand_Kind() {}
 
@@ -3095,6 +3128,115 @@ func (x *BucketReport) GetOthers() *BucketReport_Others {
 	return nil
 }
 
+// JournalBase records that the journal goes on from a checkpoint, or that it no longer does. It is for the leader.
+type JournalBase struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	CheckpointId string                 `protobuf:"bytes,1,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	// base is unset before the entries are deleted. That is refused while a restore needs them.
+	Base          *journalpb.Base `protobuf:"bytes,2,opt,name=base,proto3" json:"base,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalBase) Reset() {
+	*x = JournalBase{}
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalBase) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalBase) ProtoMessage() {}
+
+func (x *JournalBase) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalBase.ProtoReflect.Descriptor instead.
+func (*JournalBase) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *JournalBase) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+func (x *JournalBase) GetBase() *journalpb.Base {
+	if x != nil {
+		return x.Base
+	}
+	return nil
+}
+
+// JournalReport records how the journals are going. It is for the leader.
+type JournalReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// troubles replaces all that was recorded.
+	Troubles []*journalpb.Trouble `protobuf:"bytes,1,rep,name=troubles,proto3" json:"troubles,omitempty"`
+	// uploads is what the leader has sent since its last report. The state machine adds the day.
+	Uploads       *journalpb.Uploads `protobuf:"bytes,2,opt,name=uploads,proto3" json:"uploads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalReport) Reset() {
+	*x = JournalReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalReport) ProtoMessage() {}
+
+func (x *JournalReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalReport.ProtoReflect.Descriptor instead.
+func (*JournalReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *JournalReport) GetTroubles() []*journalpb.Trouble {
+	if x != nil {
+		return x.Troubles
+	}
+	return nil
+}
+
+func (x *JournalReport) GetUploads() *journalpb.Uploads {
+	if x != nil {
+		return x.Uploads
+	}
+	return nil
+}
+
 // CheckpointsAudit records which objects the bucket lacks.
 type CheckpointsAudit struct {
 	state    protoimpl.MessageState      `protogen:"open.v1"`
@@ -3107,7 +3249,7 @@ type CheckpointsAudit struct {
 
 func (x *CheckpointsAudit) Reset() {
 	*x = CheckpointsAudit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3261,7 @@ func (x *CheckpointsAudit) String() string {
 func (*CheckpointsAudit) ProtoMessage() {}
 
 func (x *CheckpointsAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3274,7 @@ func (x *CheckpointsAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointsAudit.ProtoReflect.Descriptor instead.
 func (*CheckpointsAudit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CheckpointsAudit) GetFindings() []*CheckpointsAudit_Finding {
@@ -3168,7 +3310,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3322,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3335,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -3289,7 +3431,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3443,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3456,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -3470,7 +3612,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3624,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3637,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -3537,7 +3679,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3691,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3704,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -3594,7 +3736,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3748,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3761,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -3675,7 +3817,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3829,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3842,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -3733,7 +3875,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3887,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3900,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3821,7 +3963,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3975,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3988,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -3875,7 +4017,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +4029,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +4042,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3937,7 +4079,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4091,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4104,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -4010,7 +4152,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4164,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4177,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -4056,7 +4198,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4210,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4223,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -4108,7 +4250,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4120,7 +4262,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4133,7 +4275,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -4153,7 +4295,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4307,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4320,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -4205,7 +4347,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4359,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4372,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -4296,7 +4438,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4450,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4463,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -4364,7 +4506,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4518,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4531,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -4429,7 +4571,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4583,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4596,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -4468,7 +4610,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4480,7 +4622,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4493,7 +4635,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -4522,7 +4664,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4676,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4689,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Secret) GetName() string {
@@ -4580,7 +4722,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4734,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4747,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -4619,7 +4761,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4631,7 +4773,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4644,7 +4786,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -4664,7 +4806,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4818,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4831,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -4717,7 +4859,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4729,7 +4871,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4742,7 +4884,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4772,7 +4914,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4784,7 +4926,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4797,7 +4939,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4827,7 +4969,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +4981,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +4994,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4892,7 +5034,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4904,7 +5046,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4917,7 +5059,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4941,7 +5083,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4953,7 +5095,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5108,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -5047,7 +5189,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5059,7 +5201,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5072,7 +5214,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 type NodeUpsert struct {
@@ -5084,7 +5226,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5238,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5251,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -5129,7 +5271,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5283,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5296,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -5180,7 +5322,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5192,7 +5334,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5205,7 +5347,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -5229,7 +5371,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5241,7 +5383,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5254,7 +5396,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -5289,7 +5431,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5443,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5456,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -5343,7 +5485,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5355,7 +5497,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5368,7 +5510,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -5401,7 +5543,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5555,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5568,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -5445,7 +5587,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5599,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5612,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -5490,7 +5632,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5502,7 +5644,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5515,7 +5657,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -5537,7 +5679,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5549,7 +5691,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5562,7 +5704,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -5600,7 +5742,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5754,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5767,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -5684,7 +5826,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5696,7 +5838,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5709,7 +5851,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5815,7 +5957,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5827,7 +5969,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5840,7 +5982,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -5874,7 +6016,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5886,7 +6028,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5899,7 +6041,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5919,7 +6061,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5931,7 +6073,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5944,7 +6086,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5963,7 +6105,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6117,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6130,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -6009,7 +6151,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6163,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6176,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -6062,7 +6204,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6074,7 +6216,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6087,7 +6229,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -6107,7 +6249,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6119,7 +6261,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6132,7 +6274,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -6153,7 +6295,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6165,7 +6307,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6178,7 +6320,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -6207,7 +6349,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6219,7 +6361,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6232,7 +6374,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -6268,7 +6410,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6280,7 +6422,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6293,7 +6435,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -6326,7 +6468,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6338,7 +6480,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6351,7 +6493,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -6373,7 +6515,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6385,7 +6527,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6398,7 +6540,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -6503,7 +6645,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6515,7 +6657,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6528,7 +6670,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -6550,7 +6692,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +6704,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6575,7 +6717,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -6608,7 +6750,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6620,7 +6762,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6633,7 +6775,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -6655,7 +6797,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6667,7 +6809,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6680,7 +6822,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -6716,7 +6858,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6728,7 +6870,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6741,7 +6883,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6774,7 +6916,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +6928,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +6941,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6816,7 +6958,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +6970,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +6983,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6891,7 +7033,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6903,7 +7045,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6916,7 +7058,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6949,7 +7091,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6961,7 +7103,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6974,7 +7116,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -6987,7 +7129,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6999,7 +7141,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7012,7 +7154,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -7031,7 +7173,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7043,7 +7185,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7056,7 +7198,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 type BuildCreate struct {
@@ -7068,7 +7210,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7080,7 +7222,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7093,7 +7235,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -7115,7 +7257,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7127,7 +7269,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7140,7 +7282,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -7181,7 +7323,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7335,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7348,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -7238,7 +7380,7 @@ type DeploymentStart struct {
 
 func (x *DeploymentStart) Reset() {
 	*x = DeploymentStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7250,7 +7392,7 @@ func (x *DeploymentStart) String() string {
 func (*DeploymentStart) ProtoMessage() {}
 
 func (x *DeploymentStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7263,7 +7405,7 @@ func (x *DeploymentStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStart.ProtoReflect.Descriptor instead.
 func (*DeploymentStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeploymentStart) GetId() string {
@@ -7311,7 +7453,7 @@ type DeploymentReach struct {
 
 func (x *DeploymentReach) Reset() {
 	*x = DeploymentReach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7323,7 +7465,7 @@ func (x *DeploymentReach) String() string {
 func (*DeploymentReach) ProtoMessage() {}
 
 func (x *DeploymentReach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7336,7 +7478,7 @@ func (x *DeploymentReach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentReach.ProtoReflect.Descriptor instead.
 func (*DeploymentReach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentReach) GetId() string {
@@ -7358,7 +7500,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +7512,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +7525,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -7424,7 +7566,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7436,7 +7578,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7449,7 +7591,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -7476,7 +7618,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7488,7 +7630,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7501,7 +7643,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -7523,7 +7665,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7535,7 +7677,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7548,7 +7690,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7581,7 +7723,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7593,7 +7735,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7606,7 +7748,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7629,7 +7771,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7641,7 +7783,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7654,7 +7796,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7703,7 +7845,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7715,7 +7857,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7728,7 +7870,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7764,7 +7906,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7776,7 +7918,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7789,7 +7931,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7922,7 +8064,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7934,7 +8076,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7947,7 +8089,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7967,7 +8109,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7979,7 +8121,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7992,7 +8134,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -8014,7 +8156,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8026,7 +8168,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8039,7 +8181,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -8069,7 +8211,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8081,7 +8223,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8094,7 +8236,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -8125,7 +8267,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8137,7 +8279,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8150,7 +8292,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -8190,7 +8332,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8202,7 +8344,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8215,7 +8357,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -8238,7 +8380,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8250,7 +8392,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8263,7 +8405,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -8313,7 +8455,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8325,7 +8467,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8338,7 +8480,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -8366,7 +8508,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8378,7 +8520,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8391,7 +8533,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -8428,7 +8570,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8440,7 +8582,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8453,7 +8595,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *JobAssign) GetId() string {
@@ -8487,7 +8629,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8499,7 +8641,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8512,7 +8654,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8546,7 +8688,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8558,7 +8700,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8571,7 +8713,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8648,7 +8790,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8802,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8815,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8704,7 +8846,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8716,7 +8858,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8729,7 +8871,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8777,7 +8919,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8789,7 +8931,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8802,7 +8944,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -8858,7 +9000,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8870,7 +9012,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8883,7 +9025,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8902,7 +9044,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8914,7 +9056,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8927,7 +9069,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8949,7 +9091,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9103,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9116,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -9008,7 +9150,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9020,7 +9162,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9033,7 +9175,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -9056,7 +9198,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9210,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9223,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -9122,7 +9264,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9134,7 +9276,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9147,7 +9289,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -9177,7 +9319,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9189,7 +9331,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9202,7 +9344,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -9244,7 +9386,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9256,7 +9398,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9269,7 +9411,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -9296,7 +9438,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9308,7 +9450,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9321,7 +9463,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -9342,7 +9484,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9354,7 +9496,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9367,7 +9509,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -9394,7 +9536,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9406,7 +9548,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9419,7 +9561,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -9451,7 +9593,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9463,7 +9605,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9476,7 +9618,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -9533,7 +9675,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9545,7 +9687,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9558,7 +9700,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9593,7 +9735,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9605,7 +9747,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9618,7 +9760,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9647,7 +9789,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9659,7 +9801,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9672,7 +9814,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9712,7 +9854,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9724,7 +9866,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9737,7 +9879,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9791,7 +9933,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9803,7 +9945,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9816,7 +9958,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9835,7 +9977,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9847,7 +9989,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9860,7 +10002,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -9879,7 +10021,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9891,7 +10033,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9904,7 +10046,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9924,7 +10066,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9936,7 +10078,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9949,7 +10091,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9969,7 +10111,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9981,7 +10123,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9994,7 +10136,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -10013,7 +10155,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10025,7 +10167,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10038,7 +10180,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -10059,7 +10201,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10071,7 +10213,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10084,7 +10226,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -10112,7 +10254,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10124,7 +10266,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10137,7 +10279,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -10168,7 +10310,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10180,7 +10322,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10193,7 +10335,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -10238,7 +10380,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10250,7 +10392,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10263,7 +10405,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -10312,7 +10454,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10324,7 +10466,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10337,7 +10479,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -10370,7 +10512,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10382,7 +10524,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10395,7 +10537,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *PostReport) GetProject() string {
@@ -10457,7 +10599,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10469,7 +10611,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10482,7 +10624,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -10503,7 +10645,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10515,7 +10657,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10528,7 +10670,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10555,7 +10697,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10567,7 +10709,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10580,7 +10722,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10600,7 +10742,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10612,7 +10754,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10625,7 +10767,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10649,7 +10791,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10661,7 +10803,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10674,7 +10816,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10727,7 +10869,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10739,7 +10881,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10752,7 +10894,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10812,7 +10954,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10824,7 +10966,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10837,7 +10979,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -10892,7 +11034,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10904,7 +11046,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10917,7 +11059,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10937,7 +11079,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10949,7 +11091,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10962,7 +11104,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10989,7 +11131,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11001,7 +11143,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11014,7 +11156,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -11036,7 +11178,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11048,7 +11190,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11061,7 +11203,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -11088,7 +11230,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11100,7 +11242,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11113,7 +11255,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -11133,7 +11275,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11145,7 +11287,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11158,7 +11300,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -11180,7 +11322,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11192,7 +11334,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11205,7 +11347,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -11236,7 +11378,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11248,7 +11390,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11261,7 +11403,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -11302,7 +11444,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11314,7 +11456,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11327,7 +11469,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *MachineResume) GetName() string {
@@ -11351,7 +11493,7 @@ type PatchStart struct {
 
 func (x *PatchStart) Reset() {
 	*x = PatchStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11363,7 +11505,7 @@ func (x *PatchStart) String() string {
 func (*PatchStart) ProtoMessage() {}
 
 func (x *PatchStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11376,7 +11518,7 @@ func (x *PatchStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
 func (*PatchStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *PatchStart) GetId() string {
@@ -11423,7 +11565,7 @@ type PatchCancel struct {
 
 func (x *PatchCancel) Reset() {
 	*x = PatchCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11435,7 +11577,7 @@ func (x *PatchCancel) String() string {
 func (*PatchCancel) ProtoMessage() {}
 
 func (x *PatchCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11448,7 +11590,7 @@ func (x *PatchCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
 func (*PatchCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 // PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
@@ -11462,7 +11604,7 @@ type PatchAdvance struct {
 
 func (x *PatchAdvance) Reset() {
 	*x = PatchAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11474,7 +11616,7 @@ func (x *PatchAdvance) String() string {
 func (*PatchAdvance) ProtoMessage() {}
 
 func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11487,7 +11629,7 @@ func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
 func (*PatchAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
@@ -11517,7 +11659,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11529,7 +11671,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11542,7 +11684,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11606,7 +11748,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11618,7 +11760,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11631,7 +11773,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11658,7 +11800,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11670,7 +11812,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11683,7 +11825,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11703,7 +11845,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11715,7 +11857,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11728,7 +11870,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11748,7 +11890,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11760,7 +11902,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11773,7 +11915,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11793,7 +11935,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11805,7 +11947,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11818,7 +11960,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11838,7 +11980,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11850,7 +11992,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11863,7 +12005,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11885,7 +12027,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11897,7 +12039,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11910,7 +12052,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11938,7 +12080,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11950,7 +12092,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11963,7 +12105,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -11994,7 +12136,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12006,7 +12148,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12019,7 +12161,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -12053,7 +12195,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12065,7 +12207,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12078,7 +12220,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -12098,7 +12240,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12110,7 +12252,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12123,7 +12265,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -12149,7 +12291,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12161,7 +12303,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12174,7 +12316,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -12216,7 +12358,7 @@ type BucketReport_Others struct {
 
 func (x *BucketReport_Others) Reset() {
 	*x = BucketReport_Others{}
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12370,7 @@ func (x *BucketReport_Others) String() string {
 func (*BucketReport_Others) ProtoMessage() {}
 
 func (x *BucketReport_Others) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12269,7 +12411,7 @@ type CheckpointsAudit_Finding struct {
 
 func (x *CheckpointsAudit_Finding) Reset() {
 	*x = CheckpointsAudit_Finding{}
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12281,7 +12423,7 @@ func (x *CheckpointsAudit_Finding) String() string {
 func (*CheckpointsAudit_Finding) ProtoMessage() {}
 
 func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12294,7 +12436,7 @@ func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointsAudit_Finding.ProtoReflect.Descriptor instead.
 func (*CheckpointsAudit_Finding) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *CheckpointsAudit_Finding) GetCheckpointId() string {
@@ -12321,7 +12463,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12333,7 +12475,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12346,7 +12488,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -12374,7 +12516,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[168]
+	mi := &file_api_commandpb_command_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12386,7 +12528,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[168]
+	mi := &file_api_commandpb_command_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12399,7 +12541,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -12427,10 +12569,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xe2S\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf2T\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -12574,7 +12716,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\vrestore_end\x18\x81\x05 \x01(\v2\x1c.waypoint.command.RestoreEndH\x00R\n" +
 	"restoreEnd\x12F\n" +
 	"\rbucket_report\x18\x84\a \x01(\v2\x1e.waypoint.command.BucketReportH\x00R\fbucketReport\x12R\n" +
-	"\x11checkpoints_audit\x18\x85\a \x01(\v2\".waypoint.command.CheckpointsAuditH\x00R\x10checkpointsAudit\x12O\n" +
+	"\x11checkpoints_audit\x18\x85\a \x01(\v2\".waypoint.command.CheckpointsAuditH\x00R\x10checkpointsAudit\x12C\n" +
+	"\fjournal_base\x18\x86\a \x01(\v2\x1d.waypoint.command.JournalBaseH\x00R\vjournalBase\x12I\n" +
+	"\x0ejournal_report\x18\x87\a \x01(\v2\x1f.waypoint.command.JournalReportH\x00R\rjournalReport\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
@@ -12646,7 +12790,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06others\x18\x05 \x01(\v2%.waypoint.command.BucketReport.OthersR\x06others\x1ag\n" +
 	"\x06Others\x128\n" +
 	"\tsuccessor\x18\x01 \x01(\v2\x1a.waypoint.bucket.SuccessorR\tsuccessor\x12#\n" +
-	"\roriginal_runs\x18\x02 \x01(\bR\foriginalRuns\"\xde\x01\n" +
+	"\roriginal_runs\x18\x02 \x01(\bR\foriginalRuns\"^\n" +
+	"\vJournalBase\x12#\n" +
+	"\rcheckpoint_id\x18\x01 \x01(\tR\fcheckpointId\x12*\n" +
+	"\x04base\x18\x02 \x01(\v2\x16.waypoint.journal.BaseR\x04base\"{\n" +
+	"\rJournalReport\x125\n" +
+	"\btroubles\x18\x01 \x03(\v2\x19.waypoint.journal.TroubleR\btroubles\x123\n" +
+	"\auploads\x18\x02 \x01(\v2\x19.waypoint.journal.UploadsR\auploads\"\xde\x01\n" +
 	"\x10CheckpointsAudit\x12F\n" +
 	"\bfindings\x18\x01 \x03(\v2*.waypoint.command.CheckpointsAudit.FindingR\bfindings\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x1af\n" +
@@ -13326,7 +13476,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 171)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 173)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -13340,609 +13490,619 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*RestoreTestSet)(nil),                  // 9: waypoint.command.RestoreTestSet
 	(*BucketSet)(nil),                       // 10: waypoint.command.BucketSet
 	(*BucketReport)(nil),                    // 11: waypoint.command.BucketReport
-	(*CheckpointsAudit)(nil),                // 12: waypoint.command.CheckpointsAudit
-	(*Result)(nil),                          // 13: waypoint.command.Result
-	(*Rows)(nil),                            // 14: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 15: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 16: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 17: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 18: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 19: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 20: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 21: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 22: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 23: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 24: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 25: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 26: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 27: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 28: waypoint.command.Authority
-	(*CA)(nil),                              // 29: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 30: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 31: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 32: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 33: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 34: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 35: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 36: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 37: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 38: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 39: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 40: waypoint.command.Restore
-	(*Noop)(nil),                            // 41: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 42: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 43: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 44: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 45: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 46: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 47: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 48: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 49: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 50: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 51: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 52: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 53: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 54: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 55: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 56: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 57: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 58: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 59: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 60: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 61: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 62: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 63: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 64: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 65: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 66: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 67: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 68: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 69: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 70: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 71: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 72: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 73: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 74: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 75: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 76: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 77: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 78: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 79: waypoint.command.DeploymentCreate
-	(*DeploymentStart)(nil),                 // 80: waypoint.command.DeploymentStart
-	(*DeploymentReach)(nil),                 // 81: waypoint.command.DeploymentReach
-	(*DeploymentFinish)(nil),                // 82: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 83: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 84: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 85: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 86: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 87: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 88: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 89: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 90: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 91: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 92: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 93: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 94: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 95: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 96: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 97: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 98: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 99: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 100: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 101: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 102: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 103: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 104: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 105: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 106: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 107: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 108: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 109: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 110: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 111: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 112: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 113: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 114: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 115: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 116: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 117: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 118: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 119: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 120: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 121: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 122: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 123: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 124: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 125: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 126: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 127: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 128: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 129: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 130: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 131: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 132: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 133: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 134: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 135: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 136: waypoint.command.LockExpire
-	(*Request)(nil),                         // 137: waypoint.command.Request
-	(*Meta)(nil),                            // 138: waypoint.command.Meta
-	(*Counters)(nil),                        // 139: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 140: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 141: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 142: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 143: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 144: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 145: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 146: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 147: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 148: waypoint.command.MachineResume
-	(*PatchStart)(nil),                      // 149: waypoint.command.PatchStart
-	(*PatchCancel)(nil),                     // 150: waypoint.command.PatchCancel
-	(*PatchAdvance)(nil),                    // 151: waypoint.command.PatchAdvance
-	(*MachineProgress)(nil),                 // 152: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 153: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 154: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 155: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 156: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 157: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 158: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 159: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 160: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 161: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 162: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 163: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 164: waypoint.command.CopiesAdvance
-	(*BucketReport_Others)(nil),             // 165: waypoint.command.BucketReport.Others
-	(*CheckpointsAudit_Finding)(nil),        // 166: waypoint.command.CheckpointsAudit.Finding
-	nil,                                     // 167: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 168: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 169: waypoint.command.RestartGrant.Instance
-	nil,                                     // 170: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 171: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 172: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 173: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 174: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 175: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 176: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 177: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 178: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 179: waypoint.bucket.Schedule
-	(*bucketpb.Audit)(nil),                  // 180: waypoint.bucket.Audit
-	(*errpb.Error)(nil),                     // 181: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 182: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 183: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 184: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 185: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 186: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 187: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 188: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 189: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 190: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 191: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 192: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 193: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 194: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 195: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 196: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 197: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 198: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 199: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 200: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 201: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 202: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 203: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 204: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 205: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 206: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 207: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 208: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 209: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 210: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 211: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 212: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 213: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 214: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 215: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 216: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 217: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 218: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 219: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 220: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 221: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 222: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 223: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 224: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 225: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 226: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 227: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 228: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 229: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 230: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 231: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 232: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 233: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 234: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 235: waypoint.job.Stage
-	(jobpb.State)(0),                        // 236: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 237: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 238: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 239: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 240: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 241: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 242: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 243: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 244: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 245: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 246: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 247: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 248: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 249: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 250: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 251: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 252: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 253: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 254: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 255: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 256: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 257: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 258: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 259: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 260: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 261: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 262: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 263: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 264: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 265: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 266: waypoint.copies.Round
+	(*JournalBase)(nil),                     // 12: waypoint.command.JournalBase
+	(*JournalReport)(nil),                   // 13: waypoint.command.JournalReport
+	(*CheckpointsAudit)(nil),                // 14: waypoint.command.CheckpointsAudit
+	(*Result)(nil),                          // 15: waypoint.command.Result
+	(*Rows)(nil),                            // 16: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 17: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 18: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 19: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 20: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 21: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 22: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 23: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 24: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 25: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 26: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 27: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 28: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 29: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 30: waypoint.command.Authority
+	(*CA)(nil),                              // 31: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 32: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 33: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 34: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 35: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 36: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 37: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 38: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 39: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 40: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 41: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 42: waypoint.command.Restore
+	(*Noop)(nil),                            // 43: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 44: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 45: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 46: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 47: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 48: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 49: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 50: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 51: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 52: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 53: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 54: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 55: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 56: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 57: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 58: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 59: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 60: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 61: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 62: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 63: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 64: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 65: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 66: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 67: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 68: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 69: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 70: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 71: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 72: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 73: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 74: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 75: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 76: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 77: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 78: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 79: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 80: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 81: waypoint.command.DeploymentCreate
+	(*DeploymentStart)(nil),                 // 82: waypoint.command.DeploymentStart
+	(*DeploymentReach)(nil),                 // 83: waypoint.command.DeploymentReach
+	(*DeploymentFinish)(nil),                // 84: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 85: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 86: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 87: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 88: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 89: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 90: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 91: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 92: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 93: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 94: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 95: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 96: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 97: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 98: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 99: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 100: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 101: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 102: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 103: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 104: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 105: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 106: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 107: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 108: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 109: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 110: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 111: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 112: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 113: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 114: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 115: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 116: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 117: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 118: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 119: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 120: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 121: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 122: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 123: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 124: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 125: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 126: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 127: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 128: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 129: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 130: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 131: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 132: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 133: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 134: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 135: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 136: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 137: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 138: waypoint.command.LockExpire
+	(*Request)(nil),                         // 139: waypoint.command.Request
+	(*Meta)(nil),                            // 140: waypoint.command.Meta
+	(*Counters)(nil),                        // 141: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 142: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 143: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 144: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 145: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 146: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 147: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 148: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 149: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 150: waypoint.command.MachineResume
+	(*PatchStart)(nil),                      // 151: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 152: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 153: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 154: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 155: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 156: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 157: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 158: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 159: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 160: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 161: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 162: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 163: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 164: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 165: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 166: waypoint.command.CopiesAdvance
+	(*BucketReport_Others)(nil),             // 167: waypoint.command.BucketReport.Others
+	(*CheckpointsAudit_Finding)(nil),        // 168: waypoint.command.CheckpointsAudit.Finding
+	nil,                                     // 169: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 170: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 171: waypoint.command.RestartGrant.Instance
+	nil,                                     // 172: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 173: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 174: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 175: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 176: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 177: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 178: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 179: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 180: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 181: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 182: waypoint.bucket.Audit
+	(*journalpb.Base)(nil),                  // 183: waypoint.journal.Base
+	(*journalpb.Trouble)(nil),               // 184: waypoint.journal.Trouble
+	(*journalpb.Uploads)(nil),               // 185: waypoint.journal.Uploads
+	(*errpb.Error)(nil),                     // 186: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 187: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 188: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 189: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 190: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 191: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 192: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 193: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 194: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 195: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 196: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 197: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 198: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 199: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 200: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 201: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 202: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 203: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 204: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 205: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 206: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 207: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 208: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 209: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 210: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 211: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 212: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 213: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 214: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 215: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 216: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 217: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 218: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 219: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 220: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 221: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 222: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 223: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 224: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 225: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 226: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 227: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 228: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 229: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 230: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 231: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 232: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 233: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 234: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 235: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 236: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 237: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 238: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 239: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 240: waypoint.job.Stage
+	(jobpb.State)(0),                        // 241: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 242: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 243: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 244: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 245: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 246: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 247: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 248: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 249: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 250: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 251: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 252: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 253: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 254: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 255: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 256: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 257: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 258: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 259: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 260: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 261: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 262: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 263: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 264: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 265: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 266: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 267: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 268: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 269: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 270: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 271: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	27,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	41,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	42,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	43,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	44,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	45,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	46,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	47,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	37,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	40,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	36,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	33,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	34,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	30,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	31,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	48,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	49,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	52,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	50,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	51,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	53,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	57,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	58,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	54,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	55,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	70,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	71,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	72,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	74,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	75,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	76,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	59,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	60,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	61,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	62,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	63,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	64,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	65,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	67,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	68,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	69,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	77,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	78,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	79,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	80,  // 45: waypoint.command.Command.deployment_start:type_name -> waypoint.command.DeploymentStart
-	81,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
-	82,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	83,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	86,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	87,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	84,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	85,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	90,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	91,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	88,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	89,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	92,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	93,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	94,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	95,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	96,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	97,  // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	98,  // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	99,  // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	100, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	101, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	102, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	103, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	104, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	105, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	106, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	121, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	122, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	123, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	124, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	21,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	23,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	26,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	24,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	25,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	133, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	134, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	135, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	136, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	15,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	16,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	18,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	19,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	20,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	17,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	108, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	109, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	110, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	111, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	112, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	107, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	116, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	117, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	118, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	119, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	120, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	125, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	126, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	127, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	128, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	129, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	130, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	131, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	132, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	142, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	38,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	39,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	29,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	43,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	44,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	45,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	46,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	47,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	48,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	49,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	39,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	42,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	38,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	35,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	36,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	32,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	33,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	50,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	51,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	54,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	52,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	53,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	55,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	59,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	60,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	56,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	57,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	72,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	73,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	74,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	76,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	77,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	78,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	61,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	62,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	63,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	64,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	65,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	66,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	67,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	69,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	70,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	71,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	79,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	80,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	81,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	82,  // 45: waypoint.command.Command.deployment_start:type_name -> waypoint.command.DeploymentStart
+	83,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
+	84,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	85,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	88,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	89,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	86,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	87,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	92,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	93,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	90,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	91,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	94,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	95,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	96,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	97,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	98,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	99,  // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	100, // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	101, // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	102, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	103, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	104, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	105, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	106, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	107, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	108, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	123, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	124, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	125, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	126, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	23,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	25,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	28,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	26,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	27,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	135, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	136, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	137, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	138, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	17,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	18,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	20,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	21,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	22,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	19,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	110, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	111, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	112, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	113, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	114, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	109, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	118, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	119, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	120, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	121, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	122, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	127, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	128, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	129, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	130, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	131, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	132, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	133, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	134, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	144, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	40,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	41,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
 	11,  // 113: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
-	12,  // 114: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
-	143, // 115: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	144, // 116: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	146, // 117: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	147, // 118: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	148, // 119: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	152, // 120: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	149, // 121: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
-	150, // 122: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
-	151, // 123: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
-	153, // 124: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	154, // 125: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	155, // 126: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	156, // 127: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	157, // 128: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	158, // 129: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	159, // 130: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	163, // 131: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	164, // 132: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	162, // 133: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	161, // 134: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	160, // 135: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 136: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	56,  // 137: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 138: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 139: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 140: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 141: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 142: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 143: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 144: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	145, // 145: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	113, // 146: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	114, // 147: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	172, // 148: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	173, // 149: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	174, // 150: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	175, // 151: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	176, // 152: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	177, // 153: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	178, // 154: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	179, // 155: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	180, // 156: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
-	165, // 157: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
-	166, // 158: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
-	181, // 159: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	14,  // 160: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	182, // 161: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	183, // 162: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	184, // 163: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	185, // 164: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	186, // 165: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	187, // 166: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	188, // 167: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	189, // 168: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	190, // 169: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	191, // 170: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	192, // 171: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	193, // 172: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	194, // 173: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	195, // 174: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	196, // 175: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	197, // 176: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	198, // 177: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	199, // 178: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	200, // 179: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	201, // 180: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	172, // 181: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	202, // 182: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	183, // 183: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	183, // 184: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	172, // 185: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	172, // 186: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	203, // 187: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	172, // 188: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	22,  // 189: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	204, // 190: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	205, // 191: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	206, // 192: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	207, // 193: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	208, // 194: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	209, // 195: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	32,  // 196: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	183, // 197: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	29,  // 198: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	29,  // 199: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	29,  // 200: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	29,  // 201: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	210, // 202: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 203: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	29,  // 204: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	35,  // 205: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	209, // 206: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	210, // 207: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	184, // 208: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	193, // 209: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	192, // 210: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	211, // 211: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	212, // 212: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	139, // 213: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	187, // 214: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	188, // 215: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	213, // 216: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	209, // 217: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	183, // 218: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	183, // 219: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	167, // 220: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	209, // 221: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	214, // 222: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	214, // 223: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	215, // 224: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	216, // 225: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	217, // 226: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	218, // 227: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	219, // 228: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	220, // 229: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	221, // 230: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	222, // 231: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	222, // 232: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	66,  // 233: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	223, // 234: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	211, // 235: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	186, // 236: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	172, // 237: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	224, // 238: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	211, // 239: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	217, // 240: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	225, // 241: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	73,  // 242: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	226, // 243: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	187, // 244: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	172, // 245: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	188, // 246: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	189, // 247: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	183, // 248: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	172, // 249: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
-	172, // 250: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	172, // 251: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	172, // 252: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	190, // 253: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	172, // 254: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	227, // 255: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	228, // 256: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	229, // 257: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	168, // 258: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	169, // 259: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	230, // 260: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	210, // 261: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	231, // 262: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	232, // 263: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	172, // 264: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	233, // 265: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	234, // 266: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	172, // 267: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	235, // 268: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	172, // 269: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	236, // 270: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	237, // 271: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	172, // 272: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	238, // 273: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	203, // 274: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	192, // 275: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	203, // 276: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	172, // 277: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	192, // 278: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	203, // 279: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	203, // 280: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	172, // 281: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	239, // 282: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	203, // 283: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	238, // 284: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	240, // 285: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	115, // 286: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	203, // 287: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	210, // 288: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	210, // 289: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	203, // 290: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	203, // 291: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	241, // 292: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	242, // 293: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	193, // 294: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	212, // 295: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	243, // 296: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	196, // 297: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	244, // 298: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	245, // 299: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	210, // 300: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	210, // 301: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	210, // 302: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	210, // 303: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	210, // 304: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	210, // 305: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	246, // 306: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	247, // 307: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	13,  // 308: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	210, // 309: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	203, // 310: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	210, // 311: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	210, // 312: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	141, // 313: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	248, // 314: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	198, // 315: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	183, // 316: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	249, // 317: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	250, // 318: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	170, // 319: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	251, // 320: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	210, // 321: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	200, // 322: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	252, // 323: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	253, // 324: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	254, // 325: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	255, // 326: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	256, // 327: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	257, // 328: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	258, // 329: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	259, // 330: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	172, // 331: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	260, // 332: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	172, // 333: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	261, // 334: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	171, // 335: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	262, // 336: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	263, // 337: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	264, // 338: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	265, // 339: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	266, // 340: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	341, // [341:341] is the sub-list for method output_type
-	341, // [341:341] is the sub-list for method input_type
-	341, // [341:341] is the sub-list for extension type_name
-	341, // [341:341] is the sub-list for extension extendee
-	0,   // [0:341] is the sub-list for field type_name
+	14,  // 114: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
+	12,  // 115: waypoint.command.Command.journal_base:type_name -> waypoint.command.JournalBase
+	13,  // 116: waypoint.command.Command.journal_report:type_name -> waypoint.command.JournalReport
+	145, // 117: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	146, // 118: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	148, // 119: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	149, // 120: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	150, // 121: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	154, // 122: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	151, // 123: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	152, // 124: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	153, // 125: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	155, // 126: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	156, // 127: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	157, // 128: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	158, // 129: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	159, // 130: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	160, // 131: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	161, // 132: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	165, // 133: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	166, // 134: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	164, // 135: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	163, // 136: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	162, // 137: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 138: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	58,  // 139: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 140: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 141: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 142: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 143: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 144: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 145: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 146: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	147, // 147: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	115, // 148: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	116, // 149: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	174, // 150: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	175, // 151: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	176, // 152: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	177, // 153: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	178, // 154: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	179, // 155: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	180, // 156: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	181, // 157: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	182, // 158: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	167, // 159: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
+	183, // 160: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
+	184, // 161: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
+	185, // 162: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
+	168, // 163: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
+	186, // 164: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	16,  // 165: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	187, // 166: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	188, // 167: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	189, // 168: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	190, // 169: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	191, // 170: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	192, // 171: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	193, // 172: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	194, // 173: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	195, // 174: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	196, // 175: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	197, // 176: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	198, // 177: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	199, // 178: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	200, // 179: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	201, // 180: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	202, // 181: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	203, // 182: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	204, // 183: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	205, // 184: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	206, // 185: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	174, // 186: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	207, // 187: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	188, // 188: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	188, // 189: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	174, // 190: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	174, // 191: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	208, // 192: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	174, // 193: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	24,  // 194: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	209, // 195: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	210, // 196: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	211, // 197: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	212, // 198: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	213, // 199: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	214, // 200: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	34,  // 201: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	188, // 202: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	31,  // 203: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	31,  // 204: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	31,  // 205: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	31,  // 206: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	215, // 207: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 208: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	31,  // 209: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	37,  // 210: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	214, // 211: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	215, // 212: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	189, // 213: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	198, // 214: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	197, // 215: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	216, // 216: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	217, // 217: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	141, // 218: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	192, // 219: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	193, // 220: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	218, // 221: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	214, // 222: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	188, // 223: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	188, // 224: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	169, // 225: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	214, // 226: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	219, // 227: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	219, // 228: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	220, // 229: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	221, // 230: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	222, // 231: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	223, // 232: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	224, // 233: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	225, // 234: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	226, // 235: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	227, // 236: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	227, // 237: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	68,  // 238: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	228, // 239: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	216, // 240: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	191, // 241: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	174, // 242: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	229, // 243: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	216, // 244: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	222, // 245: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	230, // 246: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	75,  // 247: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	231, // 248: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	192, // 249: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	174, // 250: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	193, // 251: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	194, // 252: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	188, // 253: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	174, // 254: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
+	174, // 255: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	174, // 256: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	174, // 257: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	195, // 258: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	174, // 259: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	232, // 260: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	233, // 261: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	234, // 262: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	170, // 263: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	171, // 264: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	235, // 265: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	215, // 266: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	236, // 267: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	237, // 268: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	174, // 269: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	238, // 270: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	239, // 271: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	174, // 272: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	240, // 273: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	174, // 274: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	241, // 275: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	242, // 276: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	174, // 277: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	243, // 278: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	208, // 279: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	197, // 280: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	208, // 281: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	174, // 282: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	197, // 283: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	208, // 284: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	208, // 285: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	174, // 286: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	244, // 287: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	208, // 288: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	243, // 289: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	245, // 290: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	117, // 291: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	208, // 292: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	215, // 293: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	215, // 294: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	208, // 295: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	208, // 296: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	246, // 297: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	247, // 298: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	198, // 299: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	217, // 300: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	248, // 301: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	201, // 302: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	249, // 303: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	250, // 304: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	215, // 305: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	215, // 306: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	215, // 307: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	215, // 308: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	215, // 309: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	215, // 310: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	251, // 311: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	252, // 312: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	15,  // 313: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	215, // 314: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	208, // 315: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	215, // 316: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	215, // 317: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	143, // 318: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	253, // 319: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	203, // 320: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	188, // 321: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	254, // 322: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	255, // 323: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	172, // 324: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	256, // 325: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	215, // 326: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	205, // 327: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	257, // 328: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	258, // 329: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	259, // 330: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	260, // 331: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	261, // 332: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	262, // 333: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	263, // 334: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	264, // 335: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	174, // 336: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	265, // 337: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	174, // 338: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	266, // 339: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	173, // 340: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	267, // 341: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	268, // 342: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	269, // 343: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	270, // 344: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	271, // 345: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	346, // [346:346] is the sub-list for method output_type
+	346, // [346:346] is the sub-list for method input_type
+	346, // [346:346] is the sub-list for extension type_name
+	346, // [346:346] is the sub-list for extension extendee
+	0,   // [0:346] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -14065,6 +14225,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_RestoreEnd)(nil),
 		(*Command_BucketReport)(nil),
 		(*Command_CheckpointsAudit)(nil),
+		(*Command_JournalBase)(nil),
+		(*Command_JournalReport)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
 		(*Command_MachineReport)(nil),
@@ -14099,21 +14261,21 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[52].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[64].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[54].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[66].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[119].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[121].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   171,
+			NumMessages:   173,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

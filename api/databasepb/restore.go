@@ -57,3 +57,9 @@ func (x *Database) IsUpgradeOf(name string) bool {
 func (x *Database) IsMadeBy(updateID string) bool {
 	return strings.HasPrefix(x.GetSpec().GetOrigin().GetRestoreId(), updateID+"/")
 }
+
+// IsUnbroken reports whether there is a backup after which neither a failover nor a failure may have left a gap.
+func (x *Backups) IsUnbroken(status *Status) bool {
+	failedOver := status.With(Role_ROLE_PRIMARY).GetTimeline() > x.GetTimeline()
+	return x.GetFullAt() != nil && x.GetStatus().UnresolvedFailure() == nil && !failedOver
+}

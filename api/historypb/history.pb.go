@@ -18,6 +18,7 @@ import (
 	backuppb "waypoint/api/backuppb"
 	checkpointpb "waypoint/api/checkpointpb"
 	jobpb "waypoint/api/jobpb"
+	journalpb "waypoint/api/journalpb"
 	_ "waypoint/api/policypb"
 )
 
@@ -614,7 +615,9 @@ type Plan struct {
 	// undo is the command that returns to the present state, if no job makes a backup with the reason REASON_RESTORE.
 	Undo string `protobuf:"bytes,8,opt,name=undo,proto3" json:"undo,omitempty"`
 	// force_advice says what force would do differently. It is empty if that would not help after a failure.
-	ForceAdvice   string `protobuf:"bytes,9,opt,name=force_advice,json=forceAdvice,proto3" json:"force_advice,omitempty"`
+	ForceAdvice string `protobuf:"bytes,9,opt,name=force_advice,json=forceAdvice,proto3" json:"force_advice,omitempty"`
+	// point is set if the data comes from the journal. Backup then has its time, and the ID of the one with its releases.
+	Point         *journalpb.Point `protobuf:"bytes,10,opt,name=point,proto3" json:"point,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,6 +715,13 @@ func (x *Plan) GetForceAdvice() string {
 	return ""
 }
 
+func (x *Plan) GetPoint() *journalpb.Point {
+	if x != nil {
+		return x.Point
+	}
+	return nil
+}
+
 // Result is what "waypoint restore -json" prints.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -779,7 +789,7 @@ var File_api_historypb_history_proto protoreflect.FileDescriptor
 
 const file_api_historypb_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x04\n" +
+	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12/\n" +
@@ -832,7 +842,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x12allow_missing_apps\x18\f \x01(\bR\x10allowMissingApps\x12\x1b\n" +
 	"\tzone_name\x18\r \x01(\tR\bzoneName\x12\x1f\n" +
 	"\vzone_offset\x18\x0e \x01(\x05R\n" +
-	"zoneOffset\"\xb2\x02\n" +
+	"zoneOffset\"\xe1\x02\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -842,7 +852,9 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x04jobs\x18\x06 \x03(\v2\x12.waypoint.job.SpecR\x04jobs\x12\x12\n" +
 	"\x04done\x18\a \x01(\tR\x04done\x12\x12\n" +
 	"\x04undo\x18\b \x01(\tR\x04undo\x12!\n" +
-	"\fforce_advice\x18\t \x01(\tR\vforceAdvice\"a\n" +
+	"\fforce_advice\x18\t \x01(\tR\vforceAdvice\x12-\n" +
+	"\x05point\x18\n" +
+	" \x01(\v2\x17.waypoint.journal.PointR\x05point\"a\n" +
 	"\x06Result\x12*\n" +
 	"\x04plan\x18\x01 \x01(\v2\x16.waypoint.history.PlanR\x04plan\x12\x17\n" +
 	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x12\n" +
@@ -880,6 +892,7 @@ var file_api_historypb_history_proto_goTypes = []any{
 	(*checkpointpb.App)(nil),        // 10: waypoint.checkpoint.App
 	(*checkpointpb.Checkpoint)(nil), // 11: waypoint.checkpoint.Checkpoint
 	(*jobpb.Spec)(nil),              // 12: waypoint.job.Spec
+	(*journalpb.Point)(nil),         // 13: waypoint.journal.Point
 }
 var file_api_historypb_history_proto_depIdxs = []int32{
 	8,  // 0: waypoint.history.Backup.taken_at:type_name -> google.protobuf.Timestamp
@@ -894,16 +907,17 @@ var file_api_historypb_history_proto_depIdxs = []int32{
 	0,  // 9: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
 	8,  // 10: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
 	12, // 11: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
-	6,  // 12: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
-	2,  // 13: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
-	5,  // 14: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
-	3,  // 15: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
-	6,  // 16: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
-	15, // [15:17] is the sub-list for method output_type
-	13, // [13:15] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	13, // 12: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
+	6,  // 13: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
+	2,  // 14: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
+	5,  // 15: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
+	3,  // 16: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
+	6,  // 17: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
+	16, // [16:18] is the sub-list for method output_type
+	14, // [14:16] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_historypb_history_proto_init() }

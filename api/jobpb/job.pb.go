@@ -19,6 +19,7 @@ import (
 	actorpb "waypoint/api/actorpb"
 	backuppb "waypoint/api/backuppb"
 	deploymentpb "waypoint/api/deploymentpb"
+	journalpb "waypoint/api/journalpb"
 	_ "waypoint/api/policypb"
 )
 
@@ -351,6 +352,7 @@ const (
 	CheckpointWork_STEP_FETCH       CheckpointWork_Step = 1 // Read the backup into a new volume that no app uses.
 	CheckpointWork_STEP_INSTALL     CheckpointWork_Step = 2 // Give the workspace these files.
 	CheckpointWork_STEP_DISCARD     CheckpointWork_Step = 3 // Remove them.
+	CheckpointWork_STEP_COMPARE     CheckpointWork_Step = 4 // In a test, replay the journal up to the backup, and compare the result with these files.
 )
 
 // Enum value maps for CheckpointWork_Step.
@@ -360,12 +362,14 @@ var (
 		1: "STEP_FETCH",
 		2: "STEP_INSTALL",
 		3: "STEP_DISCARD",
+		4: "STEP_COMPARE",
 	}
 	CheckpointWork_Step_value = map[string]int32{
 		"STEP_UNSPECIFIED": 0,
 		"STEP_FETCH":       1,
 		"STEP_INSTALL":     2,
 		"STEP_DISCARD":     3,
+		"STEP_COMPARE":     4,
 	}
 )
 
@@ -1390,7 +1394,9 @@ type CheckpointWork struct {
 	// exact is true if the user has chosen the backup. Its databases then get later changes only with newest.
 	Exact bool `protobuf:"varint,901,opt,name=exact,proto3" json:"exact,omitempty"`
 	// keeps_present lets a restore that replaces a workspace take a kept checkpoint first.
-	KeepsPresent  bool `protobuf:"varint,902,opt,name=keeps_present,json=keepsPresent,proto3" json:"keeps_present,omitempty"`
+	KeepsPresent bool `protobuf:"varint,902,opt,name=keeps_present,json=keepsPresent,proto3" json:"keeps_present,omitempty"`
+	// point takes the place of the checkpoint's data. The checkpoint then only provides the releases.
+	Point         *journalpb.Point `protobuf:"bytes,903,opt,name=point,proto3" json:"point,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1500,6 +1506,13 @@ func (x *CheckpointWork) GetKeepsPresent() bool {
 		return x.KeepsPresent
 	}
 	return false
+}
+
+func (x *CheckpointWork) GetPoint() *journalpb.Point {
+	if x != nil {
+		return x.Point
+	}
+	return nil
 }
 
 // ForkWork says what a job copies into its workspace.
@@ -3013,7 +3026,7 @@ var File_api_jobpb_job_proto protoreflect.FileDescriptor
 
 const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
+	"\x13api/jobpb/job.proto\x12\fwaypoint.job\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x01\n" +
 	"\x06Target\x12\x1b\n" +
 	"\trunner_id\x18\x01 \x01(\tR\brunnerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12>\n" +
@@ -3126,7 +3139,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\ato_path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06toPath\x12\x1b\n" +
 	"\tto_volume\x18\x02 \x01(\tR\btoVolume\x12\x16\n" +
 	"\x06delete\x18\x03 \x01(\bR\x06delete\x12%\n" +
-	"\x0eneeds_snapshot\x18\x04 \x01(\bR\rneedsSnapshot\"\xd2\x03\n" +
+	"\x0eneeds_snapshot\x18\x04 \x01(\bR\rneedsSnapshot\"\x94\x04\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -3139,13 +3152,15 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\x124\n" +
 	"\arestore\x18\x84\a \x01(\v2\x19.waypoint.job.RestoreWorkR\arestore\x12\x15\n" +
 	"\x05exact\x18\x85\a \x01(\bR\x05exact\x12$\n" +
-	"\rkeeps_present\x18\x86\a \x01(\bR\fkeepsPresent\"P\n" +
+	"\rkeeps_present\x18\x86\a \x01(\bR\fkeepsPresent\x12.\n" +
+	"\x05point\x18\x87\a \x01(\v2\x17.waypoint.journal.PointR\x05point\"b\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"STEP_FETCH\x10\x01\x12\x10\n" +
 	"\fSTEP_INSTALL\x10\x02\x12\x10\n" +
-	"\fSTEP_DISCARD\x10\x03\"p\n" +
+	"\fSTEP_DISCARD\x10\x03\x12\x10\n" +
+	"\fSTEP_COMPARE\x10\x04\"p\n" +
 	"\bForkWork\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12$\n" +
@@ -3410,7 +3425,8 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(*deploymentpb.Fence)(nil),    // 40: waypoint.deployment.Fence
 	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
 	(backuppb.Reason)(0),          // 42: waypoint.backup.Reason
-	(*actorpb.Actor)(nil),         // 43: waypoint.actor.Actor
+	(*journalpb.Point)(nil),       // 43: waypoint.journal.Point
+	(*actorpb.Actor)(nil),         // 44: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
 	35, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
@@ -3437,45 +3453,46 @@ var file_api_jobpb_job_proto_depIdxs = []int32{
 	13, // 21: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
 	4,  // 22: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
 	9,  // 23: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
-	39, // 24: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 25: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	39, // 26: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 27: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	39, // 28: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	39, // 29: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 30: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 31: waypoint.job.Job.state:type_name -> waypoint.job.State
-	19, // 32: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	39, // 33: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	39, // 34: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	39, // 35: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	23, // 36: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	43, // 37: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	21, // 38: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	22, // 39: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	39, // 40: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 41: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	20, // 42: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	20, // 43: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 44: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	20, // 45: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	20, // 46: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	20, // 47: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	25, // 48: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	27, // 49: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	29, // 50: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	31, // 51: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	33, // 52: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	26, // 53: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	28, // 54: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	30, // 55: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	32, // 56: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	34, // 57: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	53, // [53:58] is the sub-list for method output_type
-	48, // [48:53] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	43, // 24: waypoint.job.CheckpointWork.point:type_name -> waypoint.journal.Point
+	39, // 25: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 26: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	39, // 27: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 28: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	39, // 29: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	39, // 30: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 31: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 32: waypoint.job.Job.state:type_name -> waypoint.job.State
+	19, // 33: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	39, // 34: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	39, // 35: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	39, // 36: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	23, // 37: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	44, // 38: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	21, // 39: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	22, // 40: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	39, // 41: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 42: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	20, // 43: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	20, // 44: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 45: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	20, // 46: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	20, // 47: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	20, // 48: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	25, // 49: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	27, // 50: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	29, // 51: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	31, // 52: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	33, // 53: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	26, // 54: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	28, // 55: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	30, // 56: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	32, // 57: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	34, // 58: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	54, // [54:59] is the sub-list for method output_type
+	49, // [49:54] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }

@@ -156,7 +156,7 @@ func (x TrialRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TrialRequest_Step.Descriptor instead.
 func (TrialRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Ref names a volume, and the generation in which the caller acts.
@@ -787,6 +787,122 @@ func (x *CheckpointResponse) GetVoid() string {
 	return ""
 }
 
+// JournalRequest asks a writer for the changes of some volumes of one workspace.
+type JournalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Parts         []*JournalRequest_Part `protobuf:"bytes,1,rep,name=parts,proto3" json:"parts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalRequest) Reset() {
+	*x = JournalRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalRequest) ProtoMessage() {}
+
+func (x *JournalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalRequest.ProtoReflect.Descriptor instead.
+func (*JournalRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *JournalRequest) GetParts() []*JournalRequest_Part {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+// JournalResponse first has only rounds and one_instant. The stream of each part whose round is not its parent follows.
+type JournalResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// rounds has an item for each part.
+	Rounds     []*copiespb.Round `protobuf:"bytes,1,rep,name=rounds,proto3" json:"rounds,omitempty"`
+	OneInstant bool              `protobuf:"varint,2,opt,name=one_instant,json=oneInstant,proto3" json:"one_instant,omitempty"`
+	Data       []byte            `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	// end ends a stream.
+	End           bool `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalResponse) Reset() {
+	*x = JournalResponse{}
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalResponse) ProtoMessage() {}
+
+func (x *JournalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalResponse.ProtoReflect.Descriptor instead.
+func (*JournalResponse) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *JournalResponse) GetRounds() []*copiespb.Round {
+	if x != nil {
+		return x.Rounds
+	}
+	return nil
+}
+
+func (x *JournalResponse) GetOneInstant() bool {
+	if x != nil {
+		return x.OneInstant
+	}
+	return false
+}
+
+func (x *JournalResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *JournalResponse) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
 // TrialRequest asks for the next step of a trial. What a step does is fixed in the machine service.
 type TrialRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -800,7 +916,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	mi := &file_api_linkpb_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +928,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[10]
+	mi := &file_api_linkpb_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +941,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TrialRequest) GetStep() TrialRequest_Step {
@@ -858,7 +974,7 @@ type TrialResponse struct {
 
 func (x *TrialResponse) Reset() {
 	*x = TrialResponse{}
-	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	mi := &file_api_linkpb_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +986,7 @@ func (x *TrialResponse) String() string {
 func (*TrialResponse) ProtoMessage() {}
 
 func (x *TrialResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[11]
+	mi := &file_api_linkpb_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +999,7 @@ func (x *TrialResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
 func (*TrialResponse) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TrialResponse) GetFailures() []*TrialResponse_Failure {
@@ -901,7 +1017,7 @@ type TrialRoundRequest struct {
 
 func (x *TrialRoundRequest) Reset() {
 	*x = TrialRoundRequest{}
-	mi := &file_api_linkpb_link_proto_msgTypes[12]
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1029,7 @@ func (x *TrialRoundRequest) String() string {
 func (*TrialRoundRequest) ProtoMessage() {}
 
 func (x *TrialRoundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[12]
+	mi := &file_api_linkpb_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1042,69 @@ func (x *TrialRoundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRoundRequest.ProtoReflect.Descriptor instead.
 func (*TrialRoundRequest) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{14}
+}
+
+type JournalRequest_Part struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume *Ref                   `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// parent is the last round that the bucket has.
+	Parent *copiespb.Round `protobuf:"bytes,2,opt,name=parent,proto3" json:"parent,omitempty"`
+	// round is that of a checkpoint. If no part has one, the writer takes new rounds.
+	Round         *copiespb.Round `protobuf:"bytes,3,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalRequest_Part) Reset() {
+	*x = JournalRequest_Part{}
+	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalRequest_Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalRequest_Part) ProtoMessage() {}
+
+func (x *JournalRequest_Part) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalRequest_Part.ProtoReflect.Descriptor instead.
+func (*JournalRequest_Part) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *JournalRequest_Part) GetVolume() *Ref {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *JournalRequest_Part) GetParent() *copiespb.Round {
+	if x != nil {
+		return x.Parent
+	}
+	return nil
+}
+
+func (x *JournalRequest_Part) GetRound() *copiespb.Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
 }
 
 type TrialRequest_Target struct {
@@ -940,7 +1118,7 @@ type TrialRequest_Target struct {
 
 func (x *TrialRequest_Target) Reset() {
 	*x = TrialRequest_Target{}
-	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	mi := &file_api_linkpb_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1130,7 @@ func (x *TrialRequest_Target) String() string {
 func (*TrialRequest_Target) ProtoMessage() {}
 
 func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[14]
+	mi := &file_api_linkpb_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1143,7 @@ func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest_Target.ProtoReflect.Descriptor instead.
 func (*TrialRequest_Target) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12, 0}
 }
 
 func (x *TrialRequest_Target) GetMachine() string {
@@ -995,7 +1173,7 @@ type TrialResponse_Failure struct {
 
 func (x *TrialResponse_Failure) Reset() {
 	*x = TrialResponse_Failure{}
-	mi := &file_api_linkpb_link_proto_msgTypes[15]
+	mi := &file_api_linkpb_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1185,7 @@ func (x *TrialResponse_Failure) String() string {
 func (*TrialResponse_Failure) ProtoMessage() {}
 
 func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[15]
+	mi := &file_api_linkpb_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1198,7 @@ func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse_Failure.ProtoReflect.Descriptor instead.
 func (*TrialResponse_Failure) Descriptor() ([]byte, []int) {
-	return file_api_linkpb_link_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *TrialResponse_Failure) GetPeer() string {
@@ -1103,7 +1281,19 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x04void\x18\x02 \x01(\tR\x04void\x1aQ\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x01\"\xf2\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x01\"\xd9\x01\n" +
+	"\x0eJournalRequest\x126\n" +
+	"\x05parts\x18\x01 \x03(\v2 .machinelink.JournalRequest.PartR\x05parts\x1a\x8e\x01\n" +
+	"\x04Part\x12(\n" +
+	"\x06volume\x18\x01 \x01(\v2\x10.machinelink.RefR\x06volume\x12.\n" +
+	"\x06parent\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x06parent\x12,\n" +
+	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\x88\x01\n" +
+	"\x0fJournalResponse\x12.\n" +
+	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\x12\x1f\n" +
+	"\vone_instant\x18\x02 \x01(\bR\n" +
+	"oneInstant\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\bR\x03end\"\xf2\x02\n" +
 	"\fTrialRequest\x122\n" +
 	"\x04step\x18\x01 \x01(\x0e2\x1e.machinelink.TrialRequest.StepR\x04step\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12:\n" +
@@ -1134,14 +1324,15 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
 	"only_large\x18\x03 \x01(\bR\tonlyLarge\"\x13\n" +
-	"\x11TrialRoundRequest2\xe0\x03\n" +
+	"\x11TrialRoundRequest2\xa8\x04\n" +
 	"\vLinkService\x127\n" +
 	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
 	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x12F\n" +
 	"\aCompare\x12\x1b.machinelink.CompareRequest\x1a\x1c.machinelink.CompareResponse(\x01\x129\n" +
 	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponse\x12Q\n" +
 	"\n" +
-	"Checkpoint\x12\x1e.machinelink.CheckpointRequest\x1a\x1f.machinelink.CheckpointResponse(\x010\x01\x12B\n" +
+	"Checkpoint\x12\x1e.machinelink.CheckpointRequest\x1a\x1f.machinelink.CheckpointResponse(\x010\x01\x12F\n" +
+	"\aJournal\x12\x1b.machinelink.JournalRequest\x1a\x1c.machinelink.JournalResponse0\x01\x12B\n" +
 	"\x05Trial\x12\x19.machinelink.TrialRequest\x1a\x1a.machinelink.TrialResponse(\x010\x01\x12@\n" +
 	"\n" +
 	"TrialRound\x12\x1e.machinelink.TrialRoundRequest\x1a\x12.machinelink.PieceB\x15Z\x13waypoint/api/linkpbb\x06proto3"
@@ -1159,7 +1350,7 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_api_linkpb_link_proto_goTypes = []any{
 	(CheckpointRequest_Step)(0),   // 0: machinelink.CheckpointRequest.Step
 	(TrialRequest_Step)(0),        // 1: machinelink.TrialRequest.Step
@@ -1173,52 +1364,62 @@ var file_api_linkpb_link_proto_goTypes = []any{
 	(*CompareResponse)(nil),       // 9: machinelink.CompareResponse
 	(*CheckpointRequest)(nil),     // 10: machinelink.CheckpointRequest
 	(*CheckpointResponse)(nil),    // 11: machinelink.CheckpointResponse
-	(*TrialRequest)(nil),          // 12: machinelink.TrialRequest
-	(*TrialResponse)(nil),         // 13: machinelink.TrialResponse
-	(*TrialRoundRequest)(nil),     // 14: machinelink.TrialRoundRequest
-	nil,                           // 15: machinelink.CheckpointResponse.RoundsEntry
-	(*TrialRequest_Target)(nil),   // 16: machinelink.TrialRequest.Target
-	(*TrialResponse_Failure)(nil), // 17: machinelink.TrialResponse.Failure
-	(*copiespb.Round)(nil),        // 18: waypoint.copies.Round
+	(*JournalRequest)(nil),        // 12: machinelink.JournalRequest
+	(*JournalResponse)(nil),       // 13: machinelink.JournalResponse
+	(*TrialRequest)(nil),          // 14: machinelink.TrialRequest
+	(*TrialResponse)(nil),         // 15: machinelink.TrialResponse
+	(*TrialRoundRequest)(nil),     // 16: machinelink.TrialRoundRequest
+	nil,                           // 17: machinelink.CheckpointResponse.RoundsEntry
+	(*JournalRequest_Part)(nil),   // 18: machinelink.JournalRequest.Part
+	(*TrialRequest_Target)(nil),   // 19: machinelink.TrialRequest.Target
+	(*TrialResponse_Failure)(nil), // 20: machinelink.TrialResponse.Failure
+	(*copiespb.Round)(nil),        // 21: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	18, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	18, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	21, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	21, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
 	4,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
 	2,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	18, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	18, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	18, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	21, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	21, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	21, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
 	5,  // 7: machinelink.Header.batch:type_name -> machinelink.Batch
-	18, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	21, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
 	2,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	18, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	21, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
 	0,  // 11: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
 	2,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
-	15, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
-	1,  // 14: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
-	16, // 15: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
-	17, // 16: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
-	18, // 17: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
-	2,  // 18: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	3,  // 19: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	8,  // 20: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	2,  // 21: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	10, // 22: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
-	12, // 23: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
-	14, // 24: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
-	6,  // 25: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	6,  // 26: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	9,  // 27: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	7,  // 28: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	11, // 29: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
-	13, // 30: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
-	3,  // 31: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
-	25, // [25:32] is the sub-list for method output_type
-	18, // [18:25] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	17, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	18, // 14: machinelink.JournalRequest.parts:type_name -> machinelink.JournalRequest.Part
+	21, // 15: machinelink.JournalResponse.rounds:type_name -> waypoint.copies.Round
+	1,  // 16: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
+	19, // 17: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
+	20, // 18: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
+	21, // 19: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	2,  // 20: machinelink.JournalRequest.Part.volume:type_name -> machinelink.Ref
+	21, // 21: machinelink.JournalRequest.Part.parent:type_name -> waypoint.copies.Round
+	21, // 22: machinelink.JournalRequest.Part.round:type_name -> waypoint.copies.Round
+	2,  // 23: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	3,  // 24: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	8,  // 25: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	2,  // 26: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	10, // 27: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	12, // 28: machinelink.LinkService.Journal:input_type -> machinelink.JournalRequest
+	14, // 29: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
+	16, // 30: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
+	6,  // 31: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	6,  // 32: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	9,  // 33: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	7,  // 34: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	11, // 35: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	13, // 36: machinelink.LinkService.Journal:output_type -> machinelink.JournalResponse
+	15, // 37: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
+	3,  // 38: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
+	31, // [31:39] is the sub-list for method output_type
+	23, // [23:31] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -1232,7 +1433,7 @@ func file_api_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,7 @@ const (
 	LinkService_Compare_FullMethodName    = "/machinelink.LinkService/Compare"
 	LinkService_Confirm_FullMethodName    = "/machinelink.LinkService/Confirm"
 	LinkService_Checkpoint_FullMethodName = "/machinelink.LinkService/Checkpoint"
+	LinkService_Journal_FullMethodName    = "/machinelink.LinkService/Journal"
 	LinkService_Trial_FullMethodName      = "/machinelink.LinkService/Trial"
 	LinkService_TrialRound_FullMethodName = "/machinelink.LinkService/TrialRound"
 )
@@ -48,6 +49,9 @@ type LinkServiceClient interface {
 	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
 	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
 	Checkpoint(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse], error)
+	// Journal is for servers. The writer keeps the parents and the rounds until the next call, but at most for an hour. It
+	// answers NOT_FOUND if it lacks one of them. Release 0.4 lacks the method.
+	Journal(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JournalResponse], error)
 	// Trial is for servers. The machine removes what it has made when the call ends. Release 0.3 lacks the method.
 	Trial(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TrialRequest, TrialResponse], error)
 	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
@@ -121,9 +125,28 @@ func (c *linkServiceClient) Checkpoint(ctx context.Context, opts ...grpc.CallOpt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_CheckpointClient = grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse]
 
+func (c *linkServiceClient) Journal(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JournalResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[3], LinkService_Journal_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[JournalRequest, JournalResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_JournalClient = grpc.ServerStreamingClient[JournalResponse]
+
 func (c *linkServiceClient) Trial(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TrialRequest, TrialResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[3], LinkService_Trial_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[4], LinkService_Trial_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +183,9 @@ type LinkServiceServer interface {
 	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
 	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
 	Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error
+	// Journal is for servers. The writer keeps the parents and the rounds until the next call, but at most for an hour. It
+	// answers NOT_FOUND if it lacks one of them. Release 0.4 lacks the method.
+	Journal(*JournalRequest, grpc.ServerStreamingServer[JournalResponse]) error
 	// Trial is for servers. The machine removes what it has made when the call ends. Release 0.3 lacks the method.
 	Trial(grpc.BidiStreamingServer[TrialRequest, TrialResponse]) error
 	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
@@ -188,6 +214,9 @@ func (UnimplementedLinkServiceServer) Confirm(context.Context, *Ref) (*ConfirmRe
 }
 func (UnimplementedLinkServiceServer) Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error {
 	return status.Error(codes.Unimplemented, "method Checkpoint not implemented")
+}
+func (UnimplementedLinkServiceServer) Journal(*JournalRequest, grpc.ServerStreamingServer[JournalResponse]) error {
+	return status.Error(codes.Unimplemented, "method Journal not implemented")
 }
 func (UnimplementedLinkServiceServer) Trial(grpc.BidiStreamingServer[TrialRequest, TrialResponse]) error {
 	return status.Error(codes.Unimplemented, "method Trial not implemented")
@@ -273,6 +302,17 @@ func _LinkService_Checkpoint_Handler(srv interface{}, stream grpc.ServerStream) 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_CheckpointServer = grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]
 
+func _LinkService_Journal_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(JournalRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(LinkServiceServer).Journal(m, &grpc.GenericServerStream[JournalRequest, JournalResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_JournalServer = grpc.ServerStreamingServer[JournalResponse]
+
 func _LinkService_Trial_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(LinkServiceServer).Trial(&grpc.GenericServerStream[TrialRequest, TrialResponse]{ServerStream: stream})
 }
@@ -334,6 +374,11 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _LinkService_Checkpoint_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "Journal",
+			Handler:       _LinkService_Journal_Handler,
+			ServerStreams: true,
 		},
 		{
 			StreamName:    "Trial",

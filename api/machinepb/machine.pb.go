@@ -3152,9 +3152,11 @@ type WatchResponse struct {
 	// largest_bytes has the values of all machines' Limits that are not 0. These containers may move to this machine.
 	LargestBytes []uint64 `protobuf:"varint,69,rep,packed,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
 	// patch_round_id is set while a round has yet to patch the machine. The service then looks for updates once.
-	PatchRoundId  string `protobuf:"bytes,830,opt,name=patch_round_id,json=patchRoundId,proto3" json:"patch_round_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PatchRoundId string `protobuf:"bytes,830,opt,name=patch_round_id,json=patchRoundId,proto3" json:"patch_round_id,omitempty"`
+	// journaled_volumes has the IDs of those of the volumes whose changes go to the journal in the cluster's bucket.
+	JournaledVolumes []string `protobuf:"bytes,900,rep,name=journaled_volumes,json=journaledVolumes,proto3" json:"journaled_volumes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *WatchResponse) Reset() {
@@ -3283,6 +3285,13 @@ func (x *WatchResponse) GetPatchRoundId() string {
 		return x.PatchRoundId
 	}
 	return ""
+}
+
+func (x *WatchResponse) GetJournaledVolumes() []string {
+	if x != nil {
+		return x.JournaledVolumes
+	}
+	return nil
 }
 
 // Peer is another machine of the cluster.
@@ -3648,7 +3657,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xc8\x04\n" +
+	"\fWatchRequest\"\xf6\x04\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -3663,7 +3672,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\fserver_ports\x18: \x03(\rR\vserverPorts\x12\"\n" +
 	"\fkeep_offline\x18\x8a\x05 \x01(\bR\vkeepOffline\x12#\n" +
 	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\x12%\n" +
-	"\x0epatch_round_id\x18\xbe\x06 \x01(\tR\fpatchRoundId\"\xb5\x01\n" +
+	"\x0epatch_round_id\x18\xbe\x06 \x01(\tR\fpatchRoundId\x12,\n" +
+	"\x11journaled_volumes\x18\x84\a \x03(\tR\x10journaledVolumes\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +

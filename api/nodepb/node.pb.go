@@ -20,6 +20,7 @@ import (
 	commandpb "waypoint/api/commandpb"
 	deploymentpb "waypoint/api/deploymentpb"
 	execpb "waypoint/api/execpb"
+	journalpb "waypoint/api/journalpb"
 	logspb "waypoint/api/logspb"
 	_ "waypoint/api/policypb"
 	runnerpb "waypoint/api/runnerpb"
@@ -2249,11 +2250,188 @@ func (x *JobOutputResponse) GetHeartbeat() bool {
 	return false
 }
 
+type JournalProgressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalProgressRequest) Reset() {
+	*x = JournalProgressRequest{}
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalProgressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalProgressRequest) ProtoMessage() {}
+
+func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalProgressRequest.ProtoReflect.Descriptor instead.
+func (*JournalProgressRequest) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
+}
+
+type JournalProgressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspaces    []*journalpb.Progress  `protobuf:"bytes,1,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalProgressResponse) Reset() {
+	*x = JournalProgressResponse{}
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalProgressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalProgressResponse) ProtoMessage() {}
+
+func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalProgressResponse.ProtoReflect.Descriptor instead.
+func (*JournalProgressResponse) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *JournalProgressResponse) GetWorkspaces() []*journalpb.Progress {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
+// JournalActionRequest runs one of the journal's actions in a member of a database that is attached to the receiver.
+type JournalActionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalActionRequest) Reset() {
+	*x = JournalActionRequest{}
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalActionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalActionRequest) ProtoMessage() {}
+
+func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalActionRequest.ProtoReflect.Descriptor instead.
+func (*JournalActionRequest) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *JournalActionRequest) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *JournalActionRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+type JournalActionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Output        string                 `protobuf:"bytes,1,opt,name=output,proto3" json:"output,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalActionResponse) Reset() {
+	*x = JournalActionResponse{}
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalActionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalActionResponse) ProtoMessage() {}
+
+func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalActionResponse.ProtoReflect.Descriptor instead.
+func (*JournalActionResponse) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *JournalActionResponse) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
 var File_api_nodepb_node_proto protoreflect.FileDescriptor
 
 const file_api_nodepb_node_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/nodepb/node.proto\x12\rwaypoint.node\x1a\x13api/apppb/app.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x1bapi/commandpb/command.proto\x1a!api/deploymentpb/deployment.proto\x1a\x15api/execpb/exec.proto\x1a\x15api/logspb/logs.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"E\n" +
+	"\x15api/nodepb/node.proto\x12\rwaypoint.node\x1a\x13api/apppb/app.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x1bapi/commandpb/command.proto\x1a!api/deploymentpb/deployment.proto\x1a\x15api/execpb/exec.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x15api/logspb/logs.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"E\n" +
 	"\fApplyRequest\x125\n" +
 	"\bcommands\x18\x01 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"C\n" +
 	"\rApplyResponse\x122\n" +
@@ -2408,7 +2586,18 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x1c\n" +
-	"\theartbeat\x18\x04 \x01(\bR\theartbeat2\xea\v\n" +
+	"\theartbeat\x18\x04 \x01(\bR\theartbeat\"\x18\n" +
+	"\x16JournalProgressRequest\"U\n" +
+	"\x17JournalProgressResponse\x12:\n" +
+	"\n" +
+	"workspaces\x18\x01 \x03(\v2\x1a.waypoint.journal.ProgressR\n" +
+	"workspaces\"O\n" +
+	"\x14JournalActionRequest\x12\x1f\n" +
+	"\vinstance_id\x18\x01 \x01(\tR\n" +
+	"instanceId\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\"/\n" +
+	"\x15JournalActionResponse\x12\x16\n" +
+	"\x06output\x18\x01 \x01(\tR\x06output2\xbe\r\n" +
 	"\vNodeService\x12M\n" +
 	"\x05Apply\x12\x1b.waypoint.node.ApplyRequest\x1a\x1c.waypoint.node.ApplyResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12Y\n" +
@@ -2443,6 +2632,10 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x05Drain\x12\x1b.waypoint.node.DrainRequest\x1a\x1c.waypoint.node.DrainResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12V\n" +
 	"\bProbeURL\x12\x1e.waypoint.node.ProbeURLRequest\x1a\x1f.waypoint.node.ProbeURLResponse\"\t\xea\xe0\x18\x05\n" +
+	"\x01\x05\x10\x04\x12k\n" +
+	"\x0fJournalProgress\x12%.waypoint.node.JournalProgressRequest\x1a&.waypoint.node.JournalProgressResponse\"\t\xea\xe0\x18\x05\n" +
+	"\x01\x05\x10\x04\x12e\n" +
+	"\rJournalAction\x12#.waypoint.node.JournalActionRequest\x1a$.waypoint.node.JournalActionResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12[\n" +
 	"\tJobOutput\x12\x1f.waypoint.node.JobOutputRequest\x1a .waypoint.node.JobOutputResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x040\x01B\x15Z\x13waypoint/api/nodepbb\x06proto3"
@@ -2459,7 +2652,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2499,93 +2692,103 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*ProbeURLResponse)(nil),              // 35: waypoint.node.ProbeURLResponse
 	(*JobOutputRequest)(nil),              // 36: waypoint.node.JobOutputRequest
 	(*JobOutputResponse)(nil),             // 37: waypoint.node.JobOutputResponse
-	nil,                                   // 38: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 39: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 40: waypoint.command.Result
-	(*clusterpb.UserStream)(nil),          // 41: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 42: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 43: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 44: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 45: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 46: waypoint.cluster.LogStatus
-	(*runnerpb.Disk)(nil),                 // 47: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 48: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 49: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 50: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 51: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 52: waypoint.logs.Volume
-	(*clusterpb.AcceptClockRequest)(nil),  // 53: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 54: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 55: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 56: waypoint.exec.Output
+	(*JournalProgressRequest)(nil),        // 38: waypoint.node.JournalProgressRequest
+	(*JournalProgressResponse)(nil),       // 39: waypoint.node.JournalProgressResponse
+	(*JournalActionRequest)(nil),          // 40: waypoint.node.JournalActionRequest
+	(*JournalActionResponse)(nil),         // 41: waypoint.node.JournalActionResponse
+	nil,                                   // 42: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 43: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 44: waypoint.command.Result
+	(*clusterpb.UserStream)(nil),          // 45: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 46: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 47: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 48: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 49: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 50: waypoint.cluster.LogStatus
+	(*runnerpb.Disk)(nil),                 // 51: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 52: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 53: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 54: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 55: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 56: waypoint.logs.Volume
+	(*journalpb.Progress)(nil),            // 57: waypoint.journal.Progress
+	(*clusterpb.AcceptClockRequest)(nil),  // 58: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 59: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 60: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 61: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	39, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	40, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	43, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	44, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
 	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
 	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	41, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	42, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	43, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	44, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	45, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	46, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	45, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	46, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	47, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	48, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	49, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	50, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
 	17, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
 	16, // 11: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
-	47, // 12: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	48, // 13: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	38, // 14: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	51, // 12: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	52, // 13: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	42, // 14: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
 	18, // 15: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	49, // 16: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	53, // 16: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
 	19, // 17: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	42, // 18: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	42, // 19: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	46, // 18: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	46, // 19: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
 	22, // 20: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	50, // 21: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	51, // 22: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	52, // 23: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	49, // 24: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	50, // 25: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	20, // 26: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 27: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 28: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 29: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 30: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 31: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	53, // 32: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 33: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 34: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	21, // 35: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	24, // 36: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	26, // 37: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	28, // 38: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	54, // 39: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	30, // 40: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	32, // 41: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	34, // 42: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	36, // 43: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 44: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 45: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 46: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 47: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 48: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	55, // 49: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 50: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 51: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	23, // 52: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	25, // 53: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	27, // 54: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	29, // 55: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	56, // 56: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	31, // 57: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	33, // 58: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	35, // 59: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	37, // 60: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	44, // [44:61] is the sub-list for method output_type
-	27, // [27:44] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	54, // 21: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	55, // 22: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	56, // 23: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	53, // 24: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	54, // 25: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	57, // 26: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
+	20, // 27: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 28: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 29: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 30: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 31: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 32: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	58, // 33: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 34: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 35: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	21, // 36: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	24, // 37: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	26, // 38: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	28, // 39: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	59, // 40: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	30, // 41: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	32, // 42: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	34, // 43: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	38, // 44: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
+	40, // 45: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
+	36, // 46: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 47: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 48: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 49: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 50: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 51: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	60, // 52: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 53: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 54: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	23, // 55: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	25, // 56: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	27, // 57: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	29, // 58: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	61, // 59: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	31, // 60: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	33, // 61: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	35, // 62: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	39, // 63: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
+	41, // 64: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
+	37, // 65: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	47, // [47:66] is the sub-list for method output_type
+	28, // [28:47] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -2599,7 +2802,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

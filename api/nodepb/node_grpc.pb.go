@@ -23,23 +23,25 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	NodeService_Apply_FullMethodName          = "/waypoint.node.NodeService/Apply"
-	NodeService_ReadIndex_FullMethodName      = "/waypoint.node.NodeService/ReadIndex"
-	NodeService_Confirm_FullMethodName        = "/waypoint.node.NodeService/Confirm"
-	NodeService_RemoveNode_FullMethodName     = "/waypoint.node.NodeService/RemoveNode"
-	NodeService_TransferLeader_FullMethodName = "/waypoint.node.NodeService/TransferLeader"
-	NodeService_AcceptClock_FullMethodName    = "/waypoint.node.NodeService/AcceptClock"
-	NodeService_RootKeys_FullMethodName       = "/waypoint.node.NodeService/RootKeys"
-	NodeService_Status_FullMethodName         = "/waypoint.node.NodeService/Status"
-	NodeService_RenewLeases_FullMethodName    = "/waypoint.node.NodeService/RenewLeases"
-	NodeService_RenewLock_FullMethodName      = "/waypoint.node.NodeService/RenewLock"
-	NodeService_Logs_FullMethodName           = "/waypoint.node.NodeService/Logs"
-	NodeService_CountLines_FullMethodName     = "/waypoint.node.NodeService/CountLines"
-	NodeService_Exec_FullMethodName           = "/waypoint.node.NodeService/Exec"
-	NodeService_Connect_FullMethodName        = "/waypoint.node.NodeService/Connect"
-	NodeService_Drain_FullMethodName          = "/waypoint.node.NodeService/Drain"
-	NodeService_ProbeURL_FullMethodName       = "/waypoint.node.NodeService/ProbeURL"
-	NodeService_JobOutput_FullMethodName      = "/waypoint.node.NodeService/JobOutput"
+	NodeService_Apply_FullMethodName           = "/waypoint.node.NodeService/Apply"
+	NodeService_ReadIndex_FullMethodName       = "/waypoint.node.NodeService/ReadIndex"
+	NodeService_Confirm_FullMethodName         = "/waypoint.node.NodeService/Confirm"
+	NodeService_RemoveNode_FullMethodName      = "/waypoint.node.NodeService/RemoveNode"
+	NodeService_TransferLeader_FullMethodName  = "/waypoint.node.NodeService/TransferLeader"
+	NodeService_AcceptClock_FullMethodName     = "/waypoint.node.NodeService/AcceptClock"
+	NodeService_RootKeys_FullMethodName        = "/waypoint.node.NodeService/RootKeys"
+	NodeService_Status_FullMethodName          = "/waypoint.node.NodeService/Status"
+	NodeService_RenewLeases_FullMethodName     = "/waypoint.node.NodeService/RenewLeases"
+	NodeService_RenewLock_FullMethodName       = "/waypoint.node.NodeService/RenewLock"
+	NodeService_Logs_FullMethodName            = "/waypoint.node.NodeService/Logs"
+	NodeService_CountLines_FullMethodName      = "/waypoint.node.NodeService/CountLines"
+	NodeService_Exec_FullMethodName            = "/waypoint.node.NodeService/Exec"
+	NodeService_Connect_FullMethodName         = "/waypoint.node.NodeService/Connect"
+	NodeService_Drain_FullMethodName           = "/waypoint.node.NodeService/Drain"
+	NodeService_ProbeURL_FullMethodName        = "/waypoint.node.NodeService/ProbeURL"
+	NodeService_JournalProgress_FullMethodName = "/waypoint.node.NodeService/JournalProgress"
+	NodeService_JournalAction_FullMethodName   = "/waypoint.node.NodeService/JournalAction"
+	NodeService_JobOutput_FullMethodName       = "/waypoint.node.NodeService/JobOutput"
 )
 
 // NodeServiceClient is the client API for NodeService service.
@@ -74,6 +76,10 @@ type NodeServiceClient interface {
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	// ProbeURL is called by the leader. Since version 4.
 	ProbeURL(ctx context.Context, in *ProbeURLRequest, opts ...grpc.CallOption) (*ProbeURLResponse, error)
+	// JournalProgress is answered by the leader only. Since version 7, as is the next.
+	JournalProgress(ctx context.Context, in *JournalProgressRequest, opts ...grpc.CallOption) (*JournalProgressResponse, error)
+	// JournalAction leaves no record, unlike Exec, because the leader calls it every few seconds.
+	JournalAction(ctx context.Context, in *JournalActionRequest, opts ...grpc.CallOption) (*JournalActionResponse, error)
 	JobOutput(ctx context.Context, in *JobOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JobOutputResponse], error)
 }
 
@@ -257,6 +263,26 @@ func (c *nodeServiceClient) ProbeURL(ctx context.Context, in *ProbeURLRequest, o
 	return out, nil
 }
 
+func (c *nodeServiceClient) JournalProgress(ctx context.Context, in *JournalProgressRequest, opts ...grpc.CallOption) (*JournalProgressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JournalProgressResponse)
+	err := c.cc.Invoke(ctx, NodeService_JournalProgress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeServiceClient) JournalAction(ctx context.Context, in *JournalActionRequest, opts ...grpc.CallOption) (*JournalActionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JournalActionResponse)
+	err := c.cc.Invoke(ctx, NodeService_JournalAction_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeServiceClient) JobOutput(ctx context.Context, in *JobOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JobOutputResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &NodeService_ServiceDesc.Streams[2], NodeService_JobOutput_FullMethodName, cOpts...)
@@ -308,6 +334,10 @@ type NodeServiceServer interface {
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	// ProbeURL is called by the leader. Since version 4.
 	ProbeURL(context.Context, *ProbeURLRequest) (*ProbeURLResponse, error)
+	// JournalProgress is answered by the leader only. Since version 7, as is the next.
+	JournalProgress(context.Context, *JournalProgressRequest) (*JournalProgressResponse, error)
+	// JournalAction leaves no record, unlike Exec, because the leader calls it every few seconds.
+	JournalAction(context.Context, *JournalActionRequest) (*JournalActionResponse, error)
 	JobOutput(*JobOutputRequest, grpc.ServerStreamingServer[JobOutputResponse]) error
 	mustEmbedUnimplementedNodeServiceServer()
 }
@@ -366,6 +396,12 @@ func (UnimplementedNodeServiceServer) Drain(context.Context, *DrainRequest) (*Dr
 }
 func (UnimplementedNodeServiceServer) ProbeURL(context.Context, *ProbeURLRequest) (*ProbeURLResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProbeURL not implemented")
+}
+func (UnimplementedNodeServiceServer) JournalProgress(context.Context, *JournalProgressRequest) (*JournalProgressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method JournalProgress not implemented")
+}
+func (UnimplementedNodeServiceServer) JournalAction(context.Context, *JournalActionRequest) (*JournalActionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method JournalAction not implemented")
 }
 func (UnimplementedNodeServiceServer) JobOutput(*JobOutputRequest, grpc.ServerStreamingServer[JobOutputResponse]) error {
 	return status.Error(codes.Unimplemented, "method JobOutput not implemented")
@@ -661,6 +697,42 @@ func _NodeService_ProbeURL_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_JournalProgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JournalProgressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).JournalProgress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_JournalProgress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).JournalProgress(ctx, req.(*JournalProgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeService_JournalAction_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JournalActionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).JournalAction(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_JournalAction_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).JournalAction(ctx, req.(*JournalActionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _NodeService_JobOutput_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(JobOutputRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -734,6 +806,14 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ProbeURL",
 			Handler:    _NodeService_ProbeURL_Handler,
+		},
+		{
+			MethodName: "JournalProgress",
+			Handler:    _NodeService_JournalProgress_Handler,
+		},
+		{
+			MethodName: "JournalAction",
+			Handler:    _NodeService_JournalAction_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -21,6 +21,7 @@ import (
 	configpb "waypoint/api/configpb"
 	deploymentpb "waypoint/api/deploymentpb"
 	gitpb "waypoint/api/gitpb"
+	journalpb "waypoint/api/journalpb"
 	outdatedpb "waypoint/api/outdatedpb"
 	_ "waypoint/api/policypb"
 	previewpb "waypoint/api/previewpb"
@@ -374,8 +375,9 @@ type Restore struct {
 	LackingDatabases []string `protobuf:"bytes,9,rep,name=lacking_databases,json=lackingDatabases,proto3" json:"lacking_databases,omitempty"`
 	// lost_volumes and lost_databases existed when the cluster was lost, and are not back. No empty ones take their names
 	// until the user agrees, also after the restore is done.
-	LostVolumes   []string `protobuf:"bytes,770,rep,name=lost_volumes,json=lostVolumes,proto3" json:"lost_volumes,omitempty"`
-	LostDatabases []string `protobuf:"bytes,771,rep,name=lost_databases,json=lostDatabases,proto3" json:"lost_databases,omitempty"`
+	LostVolumes   []string         `protobuf:"bytes,770,rep,name=lost_volumes,json=lostVolumes,proto3" json:"lost_volumes,omitempty"`
+	LostDatabases []string         `protobuf:"bytes,771,rep,name=lost_databases,json=lostDatabases,proto3" json:"lost_databases,omitempty"`
+	Point         *journalpb.Point `protobuf:"bytes,900,opt,name=point,proto3" json:"point,omitempty"` // as in waypoint.job.CheckpointWork
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,6 +485,13 @@ func (x *Restore) GetLostVolumes() []string {
 func (x *Restore) GetLostDatabases() []string {
 	if x != nil {
 		return x.LostDatabases
+	}
+	return nil
+}
+
+func (x *Restore) GetPoint() *journalpb.Point {
+	if x != nil {
+		return x.Point
 	}
 	return nil
 }
@@ -2904,7 +2913,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa9\t\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa9\t\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2934,7 +2943,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06Import\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1a\n" +
-	"\bfinished\x18\x03 \x01(\bR\bfinished\"\xed\x03\n" +
+	"\bfinished\x18\x03 \x01(\bR\bfinished\"\x9d\x04\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -2946,7 +2955,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x0flacking_volumes\x18\b \x03(\tR\x0elackingVolumes\x12+\n" +
 	"\x11lacking_databases\x18\t \x03(\tR\x10lackingDatabases\x12\"\n" +
 	"\flost_volumes\x18\x82\x06 \x03(\tR\vlostVolumes\x12&\n" +
-	"\x0elost_databases\x18\x83\x06 \x03(\tR\rlostDatabases\"m\n" +
+	"\x0elost_databases\x18\x83\x06 \x03(\tR\rlostDatabases\x12.\n" +
+	"\x05point\x18\x84\a \x01(\v2\x17.waypoint.journal.PointR\x05point\"m\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_FETCHING\x10\x01\x12\x14\n" +
@@ -3260,10 +3270,11 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*previewpb.Settings)(nil),      // 48: waypoint.preview.Settings
 	(*previewpb.Comparison)(nil),    // 49: waypoint.preview.Comparison
 	(*outdatedpb.Workspace)(nil),    // 50: waypoint.outdated.Workspace
-	(*backuppb.Failure)(nil),        // 51: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 52: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 53: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 54: waypoint.deployment.Deployment
+	(*journalpb.Point)(nil),         // 51: waypoint.journal.Point
+	(*backuppb.Failure)(nil),        // 52: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 53: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 54: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 55: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
 	44, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
@@ -3285,75 +3296,76 @@ var file_api_projectpb_project_proto_depIdxs = []int32{
 	50, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
 	2,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
 	0,  // 18: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	44, // 19: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	51, // 20: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	44, // 21: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 22: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	9,  // 23: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
-	44, // 24: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	44, // 25: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	52, // 26: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	44, // 27: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	44, // 28: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	53, // 29: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	13, // 30: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	13, // 31: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	14, // 32: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	46, // 33: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	16, // 34: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	44, // 35: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	44, // 36: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	19, // 37: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	44, // 38: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	44, // 39: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	42, // 40: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	43, // 41: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	45, // 42: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	7,  // 43: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 44: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	12, // 45: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 46: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	12, // 47: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	7,  // 48: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 49: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 50: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	12, // 51: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	9,  // 52: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
-	9,  // 53: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
-	1,  // 54: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	54, // 55: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	18, // 56: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	15, // 57: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	17, // 58: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	20, // 59: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	22, // 60: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	22, // 61: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	25, // 62: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	27, // 63: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	31, // 64: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	29, // 65: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	33, // 66: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	35, // 67: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	35, // 68: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	37, // 69: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	39, // 70: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	21, // 71: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	23, // 72: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	24, // 73: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	26, // 74: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	28, // 75: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	32, // 76: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	30, // 77: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	34, // 78: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	36, // 79: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	36, // 80: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	38, // 81: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	40, // 82: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	71, // [71:83] is the sub-list for method output_type
-	59, // [59:71] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	51, // 19: waypoint.project.Restore.point:type_name -> waypoint.journal.Point
+	44, // 20: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	52, // 21: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	44, // 22: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 23: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	9,  // 24: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
+	44, // 25: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	44, // 26: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	53, // 27: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	44, // 28: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	44, // 29: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	54, // 30: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	13, // 31: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	13, // 32: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	14, // 33: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	46, // 34: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	16, // 35: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	44, // 36: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	44, // 37: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	19, // 38: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	44, // 39: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	44, // 40: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	42, // 41: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	43, // 42: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	45, // 43: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	7,  // 44: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 45: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	12, // 46: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 47: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	12, // 48: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	7,  // 49: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 50: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 51: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	12, // 52: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	9,  // 53: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
+	9,  // 54: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
+	1,  // 55: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	55, // 56: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	18, // 57: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	15, // 58: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	17, // 59: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	20, // 60: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	22, // 61: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	22, // 62: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	25, // 63: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	27, // 64: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	31, // 65: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	29, // 66: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	33, // 67: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	35, // 68: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	35, // 69: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	37, // 70: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	39, // 71: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	21, // 72: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	23, // 73: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	24, // 74: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	26, // 75: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	28, // 76: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	32, // 77: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	30, // 78: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	34, // 79: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	36, // 80: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	36, // 81: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	38, // 82: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	40, // 83: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	72, // [72:84] is the sub-list for method output_type
+	60, // [60:72] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }

@@ -354,9 +354,10 @@ type Volume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
 	Volume        *deploymentpb.Volume   `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Backups       *Backups               `protobuf:"bytes,3,opt,name=backups,proto3" json:"backups,omitempty"` // unset: it never had any
-	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // why it or its backups need attention, and what to do; empty: they do not
-	Copies        *copiespb.Volume       `protobuf:"bytes,5,opt,name=copies,proto3" json:"copies,omitempty"`   // unset: it is a plain volume
+	Backups       *Backups               `protobuf:"bytes,3,opt,name=backups,proto3" json:"backups,omitempty"`                                 // unset: it never had any
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`                                 // why it or its backups need attention, and what to do; empty: they do not
+	Copies        *copiespb.Volume       `protobuf:"bytes,5,opt,name=copies,proto3" json:"copies,omitempty"`                                   // unset: it is a plain volume
+	JournalSince  *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"` // the time of its oldest backup from which the journal goes on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -422,6 +423,13 @@ func (x *Volume) GetProblem() string {
 func (x *Volume) GetCopies() *copiespb.Volume {
 	if x != nil {
 		return x.Copies
+	}
+	return nil
+}
+
+func (x *Volume) GetJournalSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.JournalSince
 	}
 	return nil
 }
@@ -845,7 +853,8 @@ func (x *GetStoreResponse) GetStore() *backuppb.Store {
 
 type GetWorkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,610,opt,name=name,proto3" json:"name,omitempty"` // of the volume, if the job saves a checkpoint
+	Name          string                 `protobuf:"bytes,610,opt,name=name,proto3" json:"name,omitempty"`                                     // of the volume, if the job saves a checkpoint
+	CheckpointId  string                 `protobuf:"bytes,900,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"` // the saved checkpoint that the job reads, instead of the last one until its time
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -887,6 +896,13 @@ func (x *GetWorkRequest) GetName() string {
 	return ""
 }
 
+func (x *GetWorkRequest) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
 // GetWorkResponse is what a job needs for its volume.
 type GetWorkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -896,6 +912,7 @@ type GetWorkResponse struct {
 	Machines      []string               `protobuf:"bytes,4,rep,name=machines,proto3" json:"machines,omitempty"`                   // hosts that can keep backups of the volume now, the best first
 	Saving        *Saving                `protobuf:"bytes,610,opt,name=saving,proto3" json:"saving,omitempty"`                     // for a job that saves a checkpoint; backups is then unset if the volume is left out
 	BackupId      string                 `protobuf:"bytes,611,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"` // the only one of restic's snapshots that the job may restore; empty: any
+	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`    // of the checkpoint with that snapshot
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +987,13 @@ func (x *GetWorkResponse) GetBackupId() string {
 		return x.BackupId
 	}
 	return ""
+}
+
+func (x *GetWorkResponse) GetTakenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TakenAt
+	}
+	return nil
 }
 
 // Saving is what a job needs to save a volume of a checkpoint.
@@ -1592,13 +1616,14 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\x06Keeper\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12<\n" +
 	"\fbacked_up_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"backedUpAt\"\xd6\x01\n" +
+	"backedUpAt\"\x98\x02\n" +
 	"\x06Volume\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x123\n" +
 	"\x06volume\x18\x02 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x122\n" +
 	"\abackups\x18\x03 \x01(\v2\x18.waypoint.volume.BackupsR\abackups\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12/\n" +
-	"\x06copies\x18\x05 \x01(\v2\x17.waypoint.copies.VolumeR\x06copies\"u\n" +
+	"\x06copies\x18\x05 \x01(\v2\x17.waypoint.copies.VolumeR\x06copies\x12@\n" +
+	"\rjournal_since\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\fjournalSince\"u\n" +
 	"\vListRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
@@ -1625,16 +1650,18 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\x0fGetStoreRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"@\n" +
 	"\x10GetStoreResponse\x12,\n" +
-	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"%\n" +
+	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"K\n" +
 	"\x0eGetWorkRequest\x12\x13\n" +
-	"\x04name\x18\xe2\x04 \x01(\tR\x04name\"\x84\x02\n" +
+	"\x04name\x18\xe2\x04 \x01(\tR\x04name\x12$\n" +
+	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\xbc\x02\n" +
 	"\x0fGetWorkResponse\x123\n" +
 	"\x06volume\x18\x01 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x122\n" +
 	"\abackups\x18\x02 \x01(\v2\x18.waypoint.volume.BackupsR\abackups\x12\x1c\n" +
 	"\tpasswords\x18\x03 \x03(\tR\tpasswords\x12\x1a\n" +
 	"\bmachines\x18\x04 \x03(\tR\bmachines\x120\n" +
 	"\x06saving\x18\xe2\x04 \x01(\v2\x17.waypoint.volume.SavingR\x06saving\x12\x1c\n" +
-	"\tbackup_id\x18\xe3\x04 \x01(\tR\bbackupId\"\x92\x01\n" +
+	"\tbackup_id\x18\xe3\x04 \x01(\tR\bbackupId\x126\n" +
+	"\btaken_at\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\"\x92\x01\n" +
 	"\x06Saving\x12!\n" +
 	"\fsnapshot_dir\x18\x01 \x01(\tR\vsnapshotDir\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12\x16\n" +
@@ -1773,52 +1800,54 @@ var file_api_volumepb_volume_proto_depIdxs = []int32{
 	29, // 12: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
 	1,  // 13: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
 	30, // 14: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
-	26, // 15: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
-	4,  // 16: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
-	26, // 17: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
-	31, // 18: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
-	0,  // 19: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
-	24, // 20: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
-	29, // 21: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
-	1,  // 22: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
-	15, // 23: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
-	27, // 24: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
-	31, // 25: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	2,  // 26: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
-	16, // 27: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
-	29, // 28: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	29, // 29: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	23, // 30: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
-	32, // 31: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
-	5,  // 32: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 33: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 34: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 35: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 36: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	17, // 37: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	19, // 38: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	20, // 39: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	22, // 40: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	22, // 41: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	22, // 42: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
-	22, // 43: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
-	6,  // 44: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 45: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 46: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 47: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 48: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	18, // 49: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 50: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	21, // 51: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	22, // 52: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	22, // 53: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	22, // 54: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
-	22, // 55: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
-	44, // [44:56] is the sub-list for method output_type
-	32, // [32:44] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	27, // 15: waypoint.volume.Volume.journal_since:type_name -> google.protobuf.Timestamp
+	26, // 16: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
+	4,  // 17: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
+	26, // 18: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
+	31, // 19: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
+	0,  // 20: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
+	24, // 21: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
+	29, // 22: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
+	1,  // 23: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
+	15, // 24: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
+	27, // 25: waypoint.volume.GetWorkResponse.taken_at:type_name -> google.protobuf.Timestamp
+	27, // 26: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
+	31, // 27: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	2,  // 28: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
+	16, // 29: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
+	29, // 30: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	29, // 31: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	23, // 32: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
+	32, // 33: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
+	5,  // 34: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 35: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 36: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 37: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 38: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	17, // 39: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	19, // 40: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	20, // 41: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	22, // 42: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	22, // 43: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	22, // 44: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
+	22, // 45: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
+	6,  // 46: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 47: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 48: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 49: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 50: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	18, // 51: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 52: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	21, // 53: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	22, // 54: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	22, // 55: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	22, // 56: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
+	22, // 57: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
+	46, // [46:58] is the sub-list for method output_type
+	34, // [34:46] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }
