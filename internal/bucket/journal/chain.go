@@ -1,0 +1,236 @@
+package journal
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"waypoint/api/journalpb"
+	"waypoint/internal/bucket"
+	"waypoint/internal/task"
+)
+
+// readAhead is how many entries are checked at a time. Most are small, so the store's latency decides.
+const readAhead = 8
+
+// Segments lists the segments, oldest first.
+func (j Journal) Segments(ctx context.Context) (segments []Segment, _ error) {
+	folders, err := j.Client.Folders(ctx, j.dir())
+	for _, folder := range folders {
+		if segment, ok := ParseSegment(folder); ok {
+			segments = append(segments, segment)
+		}
+	}
+	return segments, err
+}
+
+// list returns the names of the entries from a segment on. They reach beyond a time, unless the journal ends before it.
+func (j Journal) list(ctx context.Context, from Segment, until time.Time) ([]Name, error) {
+	segments, err := j.Segments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []Name
+	for _, segment := range segments {
+		if segment.Sequence < from.Sequence {
+			continue
+		}
+		for object, err := range j.Client.List(ctx, path.Join(j.dir(), segment.String())) {
+			if err != nil {
+				return nil, err
+			}
+			if name, ok := ParseName(strings.TrimPrefix(object.Name, j.dir()+"/")); ok {
+				names = append(names, name)
+			}
+		}
+		// A base can be a little older than the entries just before it.
+		if segment.Time().After(until.Add(time.Minute)) {
+			break
+		}
+	}
+	return withoutStale(names), nil
+}
+
+// Forever is a time after all entries.
+func Forever() time.Time { return time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC) }
+
+// Last returns the newest entry from a segment on, or a zero one. If that entry is damaged, the result has only its name.
+func (j Journal) Last(ctx context.Context, from Segment) (Entry, error) {
+	names, err := j.list(ctx, from, Forever())
+	if err != nil || len(names) == 0 {
+		return Entry{}, err
+	}
+	last := names[len(names)-1]
+	e, err := j.Read(ctx, last, nil)
+	if IsFault(err) {
+		return Entry{Name: last}, nil
+	}
+	return e, err
+}
+
+// Chain is a series of sound entries, each of which follows the one before it.
+type Chain struct {
+	// Entries begins with that of the base, unless it is empty.
+	Entries []Entry
+	// Fault names the missing or damaged entry at which the series ends, or is nil.
+	Fault error
+	// IsCut is true if the series ends because the next entry begins another chain.
+	IsCut bool
+}
+
+// Follow reads and checks the entries from a base up to a time.
+func (j Journal) Follow(ctx context.Context, base Segment, until time.Time) (Chain, error) {
+	names, err := j.list(ctx, base, until)
+	if err != nil {
+		return Chain{}, err
+	}
+	names, gap := j.untilGap(base, names)
+	chain := Chain{Fault: gap}
+	var following Name
+	if late := slices.IndexFunc(names, func(n Name) bool { return n.Time().After(until) }); late >= 0 {
+		following = names[late]
+		names = names[:late]
+		chain.Fault = nil
+	}
+	for batch := range slices.Chunk(names, readAhead) {
+		entries, failures := j.readAll(ctx, batch)
+		for i, e := range entries {
+			if failures[i] != nil && !IsFault(failures[i]) {
+				return Chain{}, failures[i]
+			}
+			if !chain.add(j, e, failures[i]) {
+				return chain, nil
+			}
+		}
+	}
+	if following != (Name{}) && following.IsBase() {
+		e, err := j.Read(ctx, following, nil) // Its damage would not concern the time that was asked for.
+		chain.IsCut = err == nil && e.GetParent() == ""
+	}
+	return chain, nil
+}
+
+// add appends an entry that was read with some failure or none, unless the chain ends there.
+func (c *Chain) add(j Journal, e Entry, failure error) bool {
+	switch {
+	case failure != nil:
+		c.Fault = failure
+	case len(c.Entries) == 0 || e.GetParent() == c.Entries[len(c.Entries)-1].Name.String():
+		c.Entries = append(c.Entries, e)
+		return true
+	case e.GetParent() == "":
+		c.Fault = nil
+		c.IsCut = true
+	default:
+		c.Fault = fault("the object " + path.Join(j.dir(), e.GetParent()) + " is missing")
+	}
+	return false
+}
+
+// untilGap returns the names from a base up to the first missing sequence number, and the fault if there is one.
+func (j Journal) untilGap(base Segment, names []Name) ([]Name, error) {
+	missing := func(in Segment, sequence uint64) error {
+		return fault(fmt.Sprintf("the object %s/%s/%012d-* is missing", j.dir(), in, sequence))
+	}
+	if len(names) == 0 || names[0].Segment != base || !names[0].IsBase() {
+		return nil, missing(base, base.Sequence)
+	}
+	for i, name := range names {
+		wanted := base.Sequence + uint64(i)
+		if name.Sequence == wanted {
+			continue
+		}
+		in := names[i-1].Segment
+		if name.Segment.Sequence <= wanted {
+			in = name.Segment
+		}
+		return names[:i], missing(in, wanted)
+	}
+	return names, nil
+}
+
+func (j Journal) readAll(ctx context.Context, names []Name) ([]Entry, []error) {
+	entries := make([]Entry, len(names))
+	failures := make([]error, len(names))
+	var reading task.WaitGroup
+	for i, name := range names {
+		reading.Go(func() { entries[i], failures[i] = j.Read(ctx, name, nil) })
+	}
+	reading.Wait()
+	return entries, failures
+}
+
+// Replay passes the streams of a volume from a base up to an entry to receive, in their order. After each it calls
+// verified. Until then, the stream may be damaged or forged.
+func (j Journal) Replay(
+	ctx context.Context, base Segment, last Name, volumeID string, receive io.Writer, verified func() error,
+) error {
+	names, err := j.list(ctx, base, last.Time())
+	if err != nil {
+		return err
+	}
+	names, gap := j.untilGap(base, names)
+	end := slices.Index(names, last)
+	if end < 0 && gap != nil {
+		return gap
+	}
+	if end < 0 {
+		return j.fault(last, "is missing")
+	}
+	for i := 1; i <= end; i++ {
+		hasStream := false
+		e, err := j.Read(ctx, names[i], func(v *journalpb.Volume, stream io.Reader) error {
+			if v.GetId() != volumeID {
+				return nil
+			}
+			hasStream = true
+			_, err := io.Copy(receive, stream)
+			return err
+		})
+		if err == nil && e.GetParent() != names[i-1].String() {
+			err = j.fault(names[i], "does not follow the one before it")
+		}
+		if err == nil && hasStream {
+			err = verified()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Delete deletes a segment.
+func (j Journal) Delete(ctx context.Context, segment Segment) error {
+	for object, err := range j.Client.List(ctx, path.Join(j.dir(), segment.String())) {
+		if err == nil {
+			err = j.Client.Delete(ctx, object.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// All returns the journals in one of the cluster's folders, also those of destroyed workspaces.
+func All(ctx context.Context, client *bucket.Client, folder string) (all []Journal, _ error) {
+	projects, err := client.Folders(ctx, root(folder))
+	if err != nil {
+		return nil, err
+	}
+	for _, project := range projects {
+		workspaces, err := client.Folders(ctx, path.Join(root(folder), project))
+		if err != nil {
+			return nil, err
+		}
+		for _, workspace := range workspaces {
+			all = append(all, Journal{Client: client, Folder: folder, Project: project, Workspace: workspace})
+		}
+	}
+	return all, nil
+}
