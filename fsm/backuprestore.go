@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -93,6 +94,7 @@ func repeatsRestore(o *op, spec, earlier *jobpb.Spec) bool {
 		work.KeepsPresent = earlier.GetCheckpoint().GetKeepsPresent()
 		work.Exact = earlier.GetCheckpoint().GetExact()
 		work.Restore = earlier.GetCheckpoint().GetRestore()
+		work.Point = earlier.GetCheckpoint().GetPoint()
 	}
 	return proto.Equal(work, earlier.GetCheckpoint())
 }
@@ -132,14 +134,16 @@ func checkMayRestore(o *op, spec *jobpb.Spec, c *checkpointpb.Checkpoint) error 
 		return errs.New(errs.Conflict, "workspace %s is now a fork or a preview: destroy it first, or add -as=NAME",
 			c.GetWorkspace())
 	}
-	return nil
+	return checkPoint(o, spec.GetCheckpoint().GetPoint(), c)
 }
 
 // continuesRestore reports whether a job goes on with the last restore of its workspace, which may be done.
 func continuesRestore(o *op, spec *jobpb.Spec) bool {
 	project, workspace, work := spec.GetProject(), spec.GetWorkspace(), spec.GetCheckpoint()
 	r := o.WorkspaceRestore(project, workspace)
-	if r.GetCheckpointId() != work.GetId() || work.GetReplace() {
+	// A job that has not chosen its data goes on with that of the restore.
+	hasOtherPoint := (work.GetPoint() != nil || work.GetExact()) && !proto.Equal(work.GetPoint(), r.GetPoint())
+	if r.GetCheckpointId() != work.GetId() || work.GetReplace() || hasOtherPoint {
 		return false
 	}
 	switch r.GetPhase() {
@@ -166,7 +170,7 @@ func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 			Project:   project,
 			Workspace: workspace,
 			From:      c.GetWorkspace(),
-			At:        c.GetTakenAt(),
+			At:        cmp.Or(job.GetSpec().GetCheckpoint().GetPoint().GetTakenAt(), c.GetTakenAt()),
 			CreatedAt: o.now,
 			Isolated:  true,
 			IsTest:    job.GetSpec().TestsRestore(),
@@ -187,6 +191,7 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		Phase:         projectpb.Restore_PHASE_INCOMPLETE,
 		Id:            job.GetId(),
 		CheckpointId:  c.GetId(),
+		Point:         work.GetPoint(),
 		Newest:        work.GetNewest() || (!isChosen && hasOnlyLostDatabases(o, c)),
 		LostVolumes:   old.GetLostVolumes(),
 		LostDatabases: old.GetLostDatabases(),
@@ -205,7 +210,7 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		r.Phase = projectpb.Restore_PHASE_FETCHING
 	}
 	// With the same ID, the job finds what an interrupted one has fetched.
-	hasSameData := old.GetCheckpointId() == c.GetId() && !old.GetNewest() && !r.GetNewest()
+	hasSameData := old.GetCheckpointId() == c.GetId() && proto.Equal(old.GetPoint(), r.GetPoint()) && !old.GetNewest() && !r.GetNewest()
 	if hasSameData && old.GetPhase() == projectpb.Restore_PHASE_FETCHING {
 		r.Id = old.GetId()
 	}

@@ -100,9 +100,11 @@ func setSchedule(o *op, given *bucketpb.Schedule) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Conflict, "%s", o.BucketObstacle())
 	}
 	row.Schedule = &bucketpb.Schedule{
-		Every:     cmp.Or(given.GetEvery(), row.GetSchedule().GetEvery()),
-		MinKeep:   cmp.Or(given.GetMinKeep(), row.GetSchedule().GetMinKeep()),
-		TestEvery: cmp.Or(given.GetTestEvery(), row.GetSchedule().GetTestEvery()),
+		Every:        cmp.Or(given.GetEvery(), row.GetSchedule().GetEvery()),
+		JournalEvery: cmp.Or(given.GetJournalEvery(), row.GetSchedule().GetJournalEvery()),
+		JournalKeep:  cmp.Or(given.GetJournalKeep(), row.GetSchedule().GetJournalKeep()),
+		MinKeep:      cmp.Or(given.GetMinKeep(), row.GetSchedule().GetMinKeep()),
+		TestEvery:    cmp.Or(given.GetTestEvery(), row.GetSchedule().GetTestEvery()),
 	}
 	state.Put(o.WriteTx, row)
 	return done(row.GetFolder()), nil

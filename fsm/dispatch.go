@@ -190,6 +190,8 @@ func addMachineKinds(k kinds) {
 	add(k, nodeVersion6, patchAdvance, aboutCluster)
 	add(k, nodeVersion6, bucketSet, aboutCluster)
 	add(k, nodeVersion7, bucketReport, aboutCluster)
+	add(k, nodeVersion7, journalBase, aboutCluster)
+	add(k, nodeVersion7, journalReport, aboutCluster)
 }
 
 func addCopiesKinds(k kinds) {

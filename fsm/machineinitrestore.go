@@ -94,6 +94,7 @@ func (r Rebuild) beginFolder(o *op) {
 	}
 	row.ReadAt = ReadTimes(o.Bucket(), r.ReadAt)
 	row.Abandoned, row.Audit, row.Successor, row.ClearedFolder = nil, nil, nil, ""
+	row.JournalTroubles = nil
 	row.Manifests = &backuppb.Status{Since: r.Restore.GetStartedAt(), BackedUpAt: r.Restore.GetStateAt()}
 	row.ManifestCheckpoints = nil
 	for _, site := range r.Restore.GetSites() {

@@ -31,7 +31,11 @@ func checkPart(o *op, spec *jobpb.Spec) error {
 	}
 	restores := whole.RestoresWorkspace() || (whole.GetCheckpoint().GetRestore().GetFromBucket() && o.active(nodeVersion7))
 	if restores && spec.GetVolume() != "" && o.active(nodeVersion6) {
-		allowed.Checkpoint = &jobpb.CheckpointWork{Id: whole.GetCheckpoint().GetId(), Step: spec.GetCheckpoint().GetStep()}
+		point, err := pointOfPart(o, spec.GetCheckpoint())
+		if err != nil {
+			return err
+		}
+		allowed.Checkpoint = &jobpb.CheckpointWork{Id: whole.GetCheckpoint().GetId(), Step: spec.GetCheckpoint().GetStep(), Point: point}
 		allowed.Volume = spec.GetVolume()
 	}
 	destroys := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY

@@ -21,6 +21,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/recipepb"
@@ -269,7 +270,9 @@ func (d drawer) administration() proto.Message {
 	case 9:
 		report := &commandpb.ManifestReport{Folder: d.id("f"), CheckpointIds: []string{d.id("c")}, Error: d.failure()}
 		return pick[proto.Message](d, "of the cluster", bootstrapCommand(), bucketWithFolder(d.id("f")), report, &commandpb.RestoreEnd{},
-			&commandpb.BucketReport{Folder: d.id("f"), DownloadedBytes: 1}, audited(d.id("c"), ""))
+			&commandpb.BucketReport{Folder: d.id("f"), DownloadedBytes: 1}, audited(d.id("c"), ""),
+			&commandpb.JournalBase{CheckpointId: d.id("c"), Base: pick(d, "base", nil, &journalpb.Base{Folder: d.id("f")})},
+			&commandpb.JournalReport{Uploads: &journalpb.Uploads{Objects: 1}})
 	case 10:
 		if rapid.Bool().Draw(d.T, "report") {
 			return &commandpb.NodeURLReport{Id: pick(d, "node", "n1", "n0"), BootId: pick(d, "boot", "", "b1"), Down: rapid.Bool().Draw(d.T, "down")}

@@ -301,7 +301,7 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if alarm != "" && gone != "" {
 		return alarm + "; also, " + gone
 	}
-	return cmp.Or(alarm, gone)
+	return cmp.Or(alarm, gone, JournalProblem(tx, WorkspaceOf(b.Draft), now))
 }
 
 // WorkspaceTestProblem says why the tests of a workspace's backups need attention, or returns "".

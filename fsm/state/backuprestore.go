@@ -22,13 +22,15 @@ func (tx *Tx) Unrestored(project, workspace string) bool {
 // RestoreNeeds reports whether a restore reads a checkpoint, or will when it goes on.
 func (tx *Tx) RestoreNeeds(c *checkpointpb.Checkpoint) bool {
 	for _, job := range tx.UnfinishedJobs(c.GetProject(), c.GetWorkspace()) {
-		if work := job.GetSpec().GetCheckpoint(); work.GetRestore() != nil && work.GetId() == c.GetId() {
+		work := job.GetSpec().GetCheckpoint()
+		if (work.GetRestore() != nil && work.GetId() == c.GetId()) || work.GetPoint().GetBaseId() == c.GetId() {
 			return true
 		}
 	}
 	return slices.ContainsFunc(tx.Project(c.GetProject()).GetRestores(), func(r *projectpb.Restore) bool {
 		job := tx.Job(r.GetJobId())
-		return r.GetCheckpointId() == c.GetId() && (r.IsUnfinished() || job != nil && !JobEnded(job))
+		readsIt := r.GetCheckpointId() == c.GetId() || r.GetPoint().GetBaseId() == c.GetId()
+		return readsIt && (r.IsUnfinished() || job != nil && !JobEnded(job))
 	})
 }
 

@@ -23,10 +23,12 @@ func BucketAAD() []byte { return []byte("bucket") }
 // Bucket returns the settings of the cluster's bucket, or nil if it has none.
 func (tx *Tx) Bucket() *bucketpb.Settings { return tx.tables.bucket.get(tx, key{}.str("settings")) }
 
+// usagePeriod is for how long the cluster counts what it has sent to its bucket, and has read from it.
+const usagePeriod = 30 * 24 * time.Hour
+
 // RecentDownloads returns the days of the last 30 on which the servers have read from the bucket.
 func RecentDownloads(settings *bucketpb.Settings, now time.Time) []*bucketpb.Download {
-	const period = 30 * 24 * time.Hour
-	isOld := func(d *bucketpb.Download) bool { return now.Sub(d.GetDay().AsTime()) >= period }
+	isOld := func(d *bucketpb.Download) bool { return now.Sub(d.GetDay().AsTime()) >= usagePeriod }
 	return slices.DeleteFunc(slices.Clone(settings.GetDownloads()), isOld)
 }
 

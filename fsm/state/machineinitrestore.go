@@ -50,6 +50,7 @@ func (tx *Tx) siteToRestore(project *projectpb.Project, workspace string) *bucke
 		if c.GetSavedAt() != nil && c.IsWhole() {
 			site.CheckpointId, site.TakenAt = c.GetId(), c.GetTakenAt()
 			site.HasVolumes, site.HasDatabases = len(c.GetVolumes()) > 0, len(c.GetDatabases()) > 0
+			site.HasJournal = c.GetJournal() != nil
 			site.LeftOut = slices.Concat(c.GetLeftOut(), newerThan(c, has), site.LeftOut)
 			break
 		}

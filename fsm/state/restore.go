@@ -31,7 +31,7 @@ func RestoreSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
 	case work.GetVolume() != "" && !work.GetFromBucket():
 		return snapshotAsSource(tx, spec)
 	}
-	c := proto.CloneOf(tx.Checkpoint(id))
+	c := AtPoint(tx, tx.Checkpoint(id), spec.GetCheckpoint().GetPoint())
 	isAtItsPlace := c.GetKept() != nil
 	if work.GetFromBucket() {
 		isAtItsPlace = c.GetSavedAt() != nil

@@ -54,7 +54,7 @@ func FirstRelease(spec *jobpb.Spec) string {
 	switch {
 	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil, spec.Evacuates():
 		return "0.5"
-	case spec.GetBackup().GetOnMachines(), spec.GetFork().GetCheckpointId() != "":
+	case spec.GetBackup().GetOnMachines(), spec.GetFork().GetCheckpointId() != "", spec.GetCheckpoint().GetPoint() != nil:
 		return "0.5"
 	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil, spec.GetAtomic():
 		return "0.4"

@@ -63,7 +63,12 @@ func DescribeUsage(status *checkpointpb.StatusResponse, now time.Time) string {
 	if status.GetCheckedAt() == nil {
 		return ""
 	}
-	return fmt.Sprintf("The bucket had %s at its last check, %s ago. The cluster has downloaded %s in 30 days.",
+	usage := fmt.Sprintf("The bucket had %s at its last check, %s ago. The cluster has downloaded %s in 30 days.",
 		amount.Bytes(status.GetStoredBytes()), amount.Span(max(now.Sub(status.GetCheckedAt().AsTime()), time.Second)),
 		amount.Bytes(status.GetDownloadedBytes()))
+	if status.GetJournalObjects() == 0 {
+		return usage
+	}
+	return fmt.Sprintf("%s In that time, the journal has made %s with %s, which some stores bill for longer than they stay.",
+		usage, amount.Count(status.GetJournalObjects(), "upload"), amount.Bytes(status.GetJournalBytes()))
 }

@@ -22,6 +22,13 @@ const (
 	DefaultMinKeep = week
 	// DefaultTestEvery is the time between restore tests. The first test follows the first backup.
 	DefaultTestEvery = week
+	// DefaultJournalEvery is the time between the entries of a journal.
+	DefaultJournalEvery = 10 * time.Second
+	// DefaultJournalKeep is how long those entries stay.
+	DefaultJournalKeep = 2 * day
+	// SearchLimit is how long a server may take to check the entries of a journal before a restore.
+	SearchLimit = 4 * time.Minute
+
 	// A test downloads all data. From largeBytes on, it runs less than once a month, which is what some stores allow.
 	largeBytes     = 10 << 30
 	largeTestEvery = 5 * week
@@ -29,6 +36,9 @@ const (
 	minEvery, maxEvery         = 5 * time.Minute, day
 	minMinKeep, maxMinKeep     = day, 366 * day
 	minTestEvery, maxTestEvery = day, 366 * day
+
+	minJournalEvery, maxJournalEvery = time.Second, 10 * time.Minute
+	minJournalKeep, maxJournalKeep   = time.Hour, 2 * week
 )
 
 // Every returns the time between the backups of a workspace with data. The settings are nil without a bucket.
@@ -45,6 +55,22 @@ func MinKeep(bucket *bucketpb.Settings) time.Duration {
 		return keep.AsDuration()
 	}
 	return DefaultMinKeep
+}
+
+// JournalEvery returns the time between the entries of a journal, or 0 if the journals are switched off.
+func JournalEvery(bucket *bucketpb.Settings) time.Duration {
+	if every := bucket.GetSchedule().GetJournalEvery(); every != nil {
+		return every.AsDuration()
+	}
+	return DefaultJournalEvery
+}
+
+// JournalKeep returns how long the entries of a journal are kept.
+func JournalKeep(bucket *bucketpb.Settings) time.Duration {
+	if keep := bucket.GetSchedule().GetJournalKeep(); keep != nil {
+		return keep.AsDuration()
+	}
+	return DefaultJournalKeep
 }
 
 // TestEvery returns the time between the restore tests of some backups.
@@ -90,5 +116,16 @@ func CheckSchedule(s *bucketpb.Schedule) error {
 		return errs.New(errs.Invalid, "the time between restore tests must be from %s to %s",
 			amount.Span(minTestEvery), amount.Span(maxTestEvery))
 	}
+	if every := JournalEvery(bucket); every != 0 && (every < minJournalEvery || every > maxJournalEvery) {
+		return errs.New(errs.Invalid, "the time between the points of the journal must be from %s to %s",
+			amount.Span(minJournalEvery), amount.Span(maxJournalEvery))
+	}
+	if keep := JournalKeep(bucket); keep < minJournalKeep || keep > maxJournalKeep {
+		return errs.New(errs.Invalid, "the time for which the journal is kept must be from %s to %s",
+			amount.Span(minJournalKeep), amount.Span(maxJournalKeep))
+	}
 	return nil
 }
+
+// TimeFlag returns the value of -at that selects a backup or a point of the journal by its time.
+func TimeFlag(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }

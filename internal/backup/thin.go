@@ -36,8 +36,9 @@ type Thinning struct {
 // Surplus returns the checkpoints that are to be deleted.
 //
 // These always stay: the named checkpoint and all newer ones, which the next manifest may name; all of another folder,
-// or of a workspace that was destroyed since; the last one with each app, volume and database; and the newest ten. Until
-// the age limit, so do the newest ten from before changes, and each one that a much smaller one has followed.
+// or of a workspace that was destroyed since; the last one with each app, volume and database; the bases of the journal;
+// and the newest ten. Until the age limit, so do the newest ten from before changes, and each one that a much smaller one
+// has followed.
 //
 // Checkpoints that are partial or have lost objects thin out in the same way, although no manifest names them. They never
 // displace a whole one.
@@ -79,7 +80,7 @@ func (t Thinning) surplusBefore(saved []*checkpointpb.Checkpoint, end int) (surp
 			changes++
 		}
 		isRecent := i >= len(saved)-keepNewest
-		if i >= end || isLastWithPart || (isRecent && !t.BeforeVersion7) {
+		if i >= end || isLastWithPart || c.GetJournal() != nil || (isRecent && !t.BeforeVersion7) {
 			continue
 		}
 		at := c.GetTakenAt().AsTime()
