@@ -82,7 +82,7 @@ func (s *sender) update(ctx context.Context) error {
 	}
 	machine := s.copy.machine
 	noteAll(func(l *ledger) { l.copies[machine].awaitsRound = true })
-	taken := takeInstant(s.writer, writers)
+	taken := preferJournal(senders, takeInstant(s.writer, writers))
 	defer taken.release()
 	noteAll(func(l *ledger) { l.copies[machine].awaitsRound = false })
 	batch := &linkpb.Batch{Id: rand.Text()}

@@ -221,6 +221,7 @@ func (w *writer) refresh(ctx context.Context) error {
 		if _, release, err := roundOfNow(w); err == nil {
 			release()
 		}
+		expireJournal(w)
 		w.warn(ctx, "failed to delete old rounds", w.history.prune())
 	}
 }

@@ -23,6 +23,7 @@ type cluster struct {
 	servers *authorities
 
 	volumes   map[string]*copiespb.Volume // by ID
+	journaled []string                    // the IDs of the volumes that have a journal
 	writers   map[string]*writer          // by the ID of the volume
 	receivers map[string]*receiver        // likewise
 }
@@ -32,6 +33,7 @@ func (c *cluster) follow(wish *machinepb.WatchResponse) {
 	c.self = wish.GetMachine().GetName()
 	c.peers = wish.GetPeers()
 	c.addrs = wish.GetMachineAddrs()
+	c.journaled = wish.GetJournaledVolumes()
 	if c.servers == nil || !slices.EqualFunc(c.servers.certificates, wish.GetAuthorities(), bytes.Equal) {
 		c.servers = &authorities{certificates: wish.GetAuthorities()}
 	}

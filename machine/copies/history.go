@@ -20,11 +20,12 @@ type history struct {
 	generation uint64
 	volume     func() *copiespb.Volume // returns the volume with its present holders and snapshots
 
-	// taking is held while a round is taken. It guards the next three fields.
+	// taking is held while a round is taken. It guards the next four fields.
 	taking   sync.Mutex
 	isClosed bool
 	lookedAt time.Time // when the files were last compared with the newest round
 	looked   ticket    // the newest ticket at that time
+	isTorn   bool      // the rounds of the siblings were not of one instant then
 
 	tornWarning rate.Sometimes
 
@@ -62,7 +63,7 @@ func (h *history) newest() takenRound {
 		return takenRound{err: h.failure, release: func() {}}
 	}
 	r := h.stored.newestIn(h.generation)
-	return takenRound{ticket: h.looked, round: r, release: h.use(r)}
+	return takenRound{ticket: h.looked, round: r, release: h.use(r), isTorn: h.isTorn}
 }
 
 // untilNextRound returns for how long only a new ticket leads to another round.

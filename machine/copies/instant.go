@@ -37,6 +37,7 @@ type takenRound struct {
 	round   round
 	release func() // The round is kept until this is called.
 	err     error
+	isTorn  bool // the rounds of its siblings may be of other instants
 }
 
 // instant has a round for each of some siblings.
@@ -83,12 +84,14 @@ func takeRounds(writers []*writer) {
 			Volume: w.files, Generation: w.generation, Since: stored.newestIn(w.generation).name(), Name: next[i].name(),
 		})
 	}
-	if !btrfs.SnapshotTogether(parts) {
+	isTorn := !btrfs.SnapshotTogether(parts)
+	if isTorn {
 		writers[0].history.tornWarning.Do(func() {
 			writers[0].logger.Warn("the rounds of the workspace's volumes are not of one instant")
 		})
 	}
 	isAnyTaken := slices.ContainsFunc(parts, func(p *btrfs.Part) bool { return p.IsTaken })
+	hasFailed := func(p *btrfs.Part) bool { return p.Err != nil }
 	for i, w := range writers {
 		h, part := w.history, parts[i]
 		h.mu.Lock()
@@ -107,6 +110,7 @@ func takeRounds(writers []*writer) {
 			h.failure = nil
 			h.looked = tickets[i]
 			h.lookedAt = now
+			h.isTorn = isTorn || slices.ContainsFunc(parts, hasFailed)
 		}
 		h.mu.Unlock()
 		if part.IsTaken || part.Err != nil {

@@ -39,6 +39,7 @@ type writer struct {
 	ledger  shared[ledger] // changed only with note
 	// confirmed follows the ledger's newest confirmed ticket. Writes wait for this, since it changes less often.
 	confirmed shared[ticket]
+	journal   shared[journalRounds]
 	// fillFailure says why the last attempt to fill the volume has failed.
 	fillFailure shared[error]
 }
@@ -60,6 +61,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		history:    newHistory(files, v.GetGeneration(), stored, h.volume),
 	}
 	w.ledger.set(newLedger(v.GetConfirmers(), v.GetConfirmersVersion()))
+	inheritJournal(w, stored)
 	// With a ledger that knows no copies yet, the writer would give up its confirmers.
 	wish := h.service.cluster.get()
 	w.note(func(l *ledger) { l.setCopies(otherHolders(v, wish.self), wish.isDown, time.Now()) })

@@ -112,6 +112,9 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 		deposed = append(deposed, v.GetDeposed()...)
 		if v.Holder(own.GetName()) != nil {
 			response.Volumes = append(response.Volumes, v)
+			if state.IsJournaled(tx.For(access.Everything()), v) {
+				response.JournaledVolumes = append(response.JournaledVolumes, v.GetId())
+			}
 		}
 	}
 	for _, other := range tx.Machines() {

@@ -44,6 +44,8 @@ type cluster struct {
 	edge     *link.Pool
 	machines []*machine
 	fills    chan struct{} // a fill takes one value when it begins, and one before it ends
+	// journaled has the IDs of the volumes that have a journal.
+	journaled []string
 
 	certificate atomic.Pointer[tls.Certificate] // of the edge
 
@@ -190,6 +192,7 @@ func (c *cluster) do(change func(handover.World)) {
 	}
 	for _, m := range c.machines {
 		wish := &machinepb.WatchResponse{Machine: &machinepb.Machine{Name: m.name}, Authorities: [][]byte{c.ca.Cert.Raw}}
+		wish.JournaledVolumes = c.journaled
 		for _, v := range c.volumes() {
 			if v.Holder(m.name) != nil {
 				wish.Volumes = append(wish.Volumes, proto.CloneOf(v))
