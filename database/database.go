@@ -89,6 +89,14 @@ const (
 	ActionUnchanged = "unchanged"
 )
 
+// These actions of Script run on the primary, for the journal. An engine with Traits.Snapshots lacks them.
+const (
+	// ActionPeek prints the timeline in hex, the LSN, and a word that changes when a transaction that has written ends.
+	ActionPeek = "peek"
+	// ActionSwitchWAL ends the segment of WAL, and waits until the archive has it.
+	ActionSwitchWAL = "switch-wal"
+)
+
 // ActionUpgrade is for an engine with Traits.Upgrades. With "check" it fails if a dump would be incomplete. With "block"
 // it waits until a member of a blocked database has no clients. "dump" prints all data, for "load" in a new database.
 const ActionUpgrade = "upgrade"

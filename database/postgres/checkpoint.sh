@@ -20,6 +20,28 @@ position() {
 	ask "SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'waypoint', 'checkpoint')"
 }
 
+# peek reads the snapshot before the LSN, so the LSN follows each commit that the snapshot shows.
+peek() {
+	sql --field-separator=' ' --command='SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8), pg_current_wal_insert_lsn(),
+		md5(txid_current_snapshot()::text)'
+}
+
+# switch_wal first writes a record at which a recovery to the last position can stop. That record belongs to no transaction, so
+# peek does not take it for a change.
+switch_wal() {
+	local segment tries
+	segment=$(sql --command="SELECT pg_logical_emit_message(false, 'waypoint', 'journal')" \
+		--command='SELECT pg_walfile_name(pg_switch_wal() - 1)' | tail -n 1)
+	for ((tries = 0; tries < 40; tries++)); do
+		if [[ ! -e $data/pg_wal/archive_status/$segment.ready ]]; then
+			[[ ! -e $volume/gap ]] || fail "changes were dropped from the archive"
+			return
+		fi
+		sleep 0.1
+	done
+	fail "the archive does not keep up"
+}
+
 # changes prints a compressed tar archive of WAL segments. A slot keeps them for as long as this script runs.
 changes() {
 	local first last

@@ -265,9 +265,9 @@ upgrade)
 	"upgrade_$2"
 	;;
 mirror) mirror_backups "$(primary_host)" ;;
-position | changes | replay | unchanged)
+position | changes | replay | unchanged | peek | switch-wal)
 	source $config/checkpoint.sh
-	"$@"
+	"${1/-/_}" "${@:2}"
 	;;
 export) export_data | gzip --fast ;;
 backup)

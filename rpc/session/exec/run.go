@@ -12,19 +12,20 @@ import (
 // Commands runs commands on the cluster's own behalf, such as health checks.
 type Commands struct{ Sessions *Sessions }
 
-// maxStderr is how many bytes of standard error a Result has.
-const maxStderr = 1 << 10
+// maxOutput is how many bytes of each output a Result has.
+const maxOutput = 1 << 10
 
 // Result is how a command has ended.
 type Result struct {
 	Refused  string // why the command was not started; empty if it was started
 	Late     bool   // the command was killed because it took too long
 	ExitCode int32
+	Stdout   string // the first KiB of standard output
 	Stderr   string // the first KiB of standard error
 }
 
-// Run runs a command in an instance that is attached here. It ignores standard output and
-// records nothing. An error means that the result is not known.
+// Run runs a command in an instance that is attached here. It records nothing.
+// An error means that the result is not known.
 func (c Commands) Run(ctx context.Context, instanceID string, argv []string, limit time.Duration) (*Result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -74,9 +75,11 @@ func (c *resultClient) Send(out *execpb.Output) error {
 	switch kind := out.GetKind().(type) {
 	case *execpb.Output_Stdout:
 		c.stdout = out.GetOffset() + uint64(len(kind.Stdout))
+		room := maxOutput - len(c.result.Stdout)
+		c.result.Stdout += string(kind.Stdout[:min(len(kind.Stdout), room)])
 	case *execpb.Output_Stderr:
 		c.stderr = out.GetOffset() + uint64(len(kind.Stderr))
-		room := maxStderr - len(c.result.Stderr)
+		room := maxOutput - len(c.result.Stderr)
 		c.result.Stderr += string(kind.Stderr[:min(len(kind.Stderr), room)])
 	case *execpb.Output_Exit:
 		c.result.ExitCode = kind.Exit.GetCode()
