@@ -12,7 +12,9 @@ import (
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/audit"
 	"waypoint/rpc/call"
@@ -24,7 +26,9 @@ type Config struct {
 	State *call.State
 	// Check returns which objects of checkpoints the bucket lacks.
 	Check func(context.Context, *state.Tx, []*checkpointpb.Checkpoint) (audit.Findings, error)
-	Now   func() time.Time // the cluster's time
+	// Journals asks the leader how far the journals reach.
+	Journals func(context.Context) ([]*journalpb.Progress, error)
+	Now      func() time.Time // the cluster's time
 }
 
 // Service implements checkpointpb.BackupServiceServer.
@@ -64,6 +68,10 @@ func (s *Service) Status(ctx context.Context, req *checkpointpb.StatusRequest) (
 	for _, d := range state.RecentDownloads(tx.Bucket(), now) {
 		answer.DownloadedBytes += d.GetBytes()
 	}
+	for _, day := range state.RecentUploads(tx.Bucket(), now) {
+		answer.JournalObjects += day.GetObjects()
+		answer.JournalBytes += day.GetBytes()
+	}
 	for _, b := range tx.WorkspaceBackups(req.GetProject()) {
 		w := describe(tx, b, now)
 		isEmpty := !w.GetCovered() && len(w.GetLeftOut()) == 0 && w.GetProblem() == ""
@@ -71,7 +79,37 @@ func (s *Service) Status(ctx context.Context, req *checkpointpb.StatusRequest) (
 			answer.Workspaces = append(answer.Workspaces, w)
 		}
 	}
+	s.addJournals(ctx, tx, answer.GetWorkspaces())
 	return answer, nil
+}
+
+// addJournals adds what the leader knows of the journals of some workspaces.
+func (s *Service) addJournals(ctx context.Context, tx *state.Tx, all []*checkpointpb.WorkspaceStatus) {
+	const limit = 2 * time.Second
+	tx = tx.For(access.Everything())
+	journaled := slices.DeleteFunc(slices.Clone(all), func(w *checkpointpb.WorkspaceStatus) bool {
+		return w.GetRestorableTo() == nil || !state.HasJournal(tx, state.WorkspaceOf(w))
+	})
+	if len(journaled) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	list, _ := s.cfg.Journals(ctx) // A failure leaves all of them unknown.
+	byWorkspace := map[state.WorkspaceRef]*journalpb.Progress{}
+	for _, progress := range list {
+		byWorkspace[state.WorkspaceOf(progress)] = progress
+	}
+	for _, w := range journaled {
+		progress := byWorkspace[state.WorkspaceOf(w)]
+		w.JournalNote = progress.GetNote()
+		if progress == nil {
+			w.JournalNote = "its state is unknown, because the leader has not said"
+		}
+		if progress.GetRestorableTo().AsTime().After(w.GetRestorableTo().AsTime()) {
+			w.JournalTo = progress.GetRestorableTo()
+		}
+	}
 }
 
 func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpointpb.WorkspaceStatus {

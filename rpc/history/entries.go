@@ -11,6 +11,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/historypb"
+	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 )
@@ -24,6 +25,8 @@ type workspace struct {
 	now     time.Time
 	present *checkpointpb.Checkpoint
 	entries []*entry // newest first
+	// search looks for a point in the journal. It is set only for a plan.
+	search func(volume string, until time.Time) (*journalpb.Found, error)
 }
 
 // entry is one backup. It has a kept checkpoint, a saved one, both, or only snapshots.
@@ -33,6 +36,9 @@ type entry struct {
 	snapshots   map[string]*copiespb.Snapshot // by the names of their volumes
 	// whole is the checkpoint to which the whole workspace would return, or nil.
 	whole *checkpointpb.Checkpoint
+	// point is set if the entry stands for a point of the journal, and exactAt if there is an exact state up to that.
+	point   *journalpb.Point
+	exactAt time.Time
 }
 
 func (e *entry) time() time.Time { return e.GetTakenAt().AsTime() }

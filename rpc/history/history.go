@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/historypb"
+	"waypoint/api/journalpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -26,7 +27,9 @@ const historyVersion = 7
 // Config holds the dependencies of the service.
 type Config struct {
 	State *call.State
-	Now   func() time.Time // the cluster's time
+	// Search returns the last point of a workspace's journal up to a time. The volume is empty for all of the workspace.
+	Search func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time) (*journalpb.Found, error)
+	Now    func() time.Time // the cluster's time
 }
 
 // Service implements historypb.HistoryServiceServer.
@@ -61,6 +64,9 @@ func (s *Service) PlanRestore(ctx context.Context, req *historypb.PlanRequest) (
 	w, err := s.open(ctx, req.GetProject(), req.GetWorkspace())
 	if err != nil {
 		return nil, err
+	}
+	w.search = func(volume string, until time.Time) (*journalpb.Found, error) {
+		return s.cfg.Search(ctx, w.tx, w.WorkspaceRef, volume, until)
 	}
 	return w.plan(req)
 }

@@ -131,6 +131,10 @@ func (p *planner) take(e *entry, fromMachines bool) string {
 	p.plan.Backup = e.Backup
 	p.plan.At = e.GetTakenAt()
 	p.plan.FromMachines = fromMachines
+	p.plan.Point = e.point
+	if e.point != nil {
+		return fmt.Sprintf("the point of %s (%s ago, in the bucket's journal)", p.timeText(e.time()), amount.Span(p.now.Sub(e.time())))
+	}
 	place := "in the bucket"
 	if fromMachines {
 		place = "on the machines"
@@ -170,7 +174,7 @@ func (p *planner) addJob(operation jobpb.Operation) *jobpb.Spec {
 // addFramed appends the job that goes back within an atomic update.
 func (p *planner) addFramed(sourceID string, work *jobpb.RestoreWork) {
 	work.Force = p.req.GetForce()
-	p.addJob(jobpb.Operation_OPERATION_DATA_ROLLBACK).Checkpoint = &jobpb.CheckpointWork{Id: sourceID, Restore: work}
+	p.addJob(jobpb.Operation_OPERATION_DATA_ROLLBACK).Checkpoint = &jobpb.CheckpointWork{Id: sourceID, Restore: work, Point: p.plan.GetPoint()}
 	if work.GetRecreates() {
 		return
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -31,6 +33,10 @@ func (p sitePlanner) planSite() error {
 	if err != nil {
 		return err
 	}
+	e = pointPlanner{p.planner}.orPoint(e, "")
+	if isUnspecific {
+		e = pointPlanner{p.planner}.resumedPoint(e, unfinished.GetPoint())
+	}
 	c := e.whole
 	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil
 	if e.saved != nil && (needsSteps || p.req.GetForce() || p.req.GetAs() != "") {
@@ -45,6 +51,7 @@ func (p sitePlanner) planSite() error {
 	}
 	p.say("Workspace %s of project %s returns to %s.", p.Workspace, p.Project, source)
 	p.sayNotes()
+	pointPlanner{p.planner}.sayExactness(e)
 	p.plan.Done = fmt.Sprintf("Workspace %s is as it was at %s.", p.Workspace, p.timeText(e.time()))
 	r := Compare(p.tx, c, p.present, p.now)
 	reason := ""
@@ -131,7 +138,7 @@ func (p sitePlanner) sayChanges(r *checkpointpb.Rollback) {
 	if len(r.GetStays()) > 0 {
 		p.say("This does not go back: %s.", strings.Join(r.GetStays(), "; "))
 	}
-	if len(dropped) > 1 && len(c.GetInexact()) > 0 {
+	if len(dropped) > 1 && len(c.GetInexact()) > 0 && p.plan.GetPoint() == nil {
 		p.say("The data is not all of one instant: %s.", strings.Join(c.GetInexact(), "; "))
 	}
 }
@@ -154,7 +161,7 @@ func (p sitePlanner) sayLaterRows(c *checkpointpb.Checkpoint) {
 func (p sitePlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
 	c := r.GetCheckpoint()
 	work := p.stepsWork(c)
-	goesOn := unfinished.GetCheckpointId() == c.GetId()
+	goesOn := unfinished.GetCheckpointId() == c.GetId() && proto.Equal(unfinished.GetPoint(), work.GetPoint())
 	work.Replace = !goesOn && !p.tx.WorkspaceContents(p.Project, p.Workspace).AppsAndData().IsEmpty()
 	r.NewerVolumes = nil // Only an atomic update empties them.
 	p.sayChanges(r)
@@ -183,6 +190,7 @@ func (p sitePlanner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork
 	return &jobpb.CheckpointWork{
 		Id:               c.GetId(),
 		Exact:            true,
+		Point:            p.plan.GetPoint(),
 		Newest:           p.req.GetNewest(),
 		StartEmpty:       p.req.GetStartEmpty(),
 		AllowMissingApps: p.req.GetAllowMissingApps(),
@@ -216,6 +224,7 @@ func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source strin
 	}
 	p.say("The new workspace %s gets the apps and the data of %s. Workspace %s stays as it is.", name, source, p.Workspace)
 	p.sayNotes()
+	pointPlanner{p.planner}.sayExactness(e)
 	p.plan.Done = fmt.Sprintf(`Workspace %s is a copy of %s as it was at %s. Remove it with "waypoint workspace destroy %[1]s".`,
 		name, p.Workspace, p.timeText(e.time()))
 	if c == e.saved {

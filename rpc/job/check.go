@@ -187,9 +187,11 @@ func checkCheckpoint(spec *jobpb.Spec) error {
 	isForParts := work.GetSave() || work.GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED || spec.GetVolume() != ""
 	hasOnlyID := work.GetId() != "" && proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId()})
 	if spec.RollsBackData() && work.GetRestore() != nil {
-		hasOnlyID = proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId(), Restore: work.GetRestore()})
+		hasOnlyID = proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId(), Restore: work.GetRestore(), Point: work.GetPoint()})
 	}
 	switch {
+	case work.GetPoint() != nil && (!work.GetPoint().GetTakenAt().IsValid() || work.GetIsolated()):
+		return errs.New(errs.Invalid, "a point of the journal needs a time, and is not for a test")
 	case work.GetRestore() != nil && !isValidRestore(spec):
 		return errs.New(errs.Invalid, `the job's restore has fields that exclude each other: use "waypoint restore"`)
 	case spec.RollsBackData() && (!hasOnlyID || spec.GetApp() != "" || spec.GetFork() != nil || isForParts):
@@ -213,7 +215,7 @@ func isValidRestore(spec *jobpb.Spec) bool {
 	switch {
 	case !spec.RollsBackData():
 		return proto.Equal(work, &jobpb.RestoreWork{Force: work.GetForce()})
-	case hasVolume && hasDatabase:
+	case hasVolume && hasDatabase, spec.GetCheckpoint().GetPoint() != nil && !work.GetFromBucket():
 		return false
 	case work.GetSourceId() != "":
 		return id == "" && hasDatabase && work.GetAt().IsValid() && !work.GetFromBucket() && !work.GetRecreates()

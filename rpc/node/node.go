@@ -15,6 +15,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
@@ -124,6 +125,9 @@ type Config struct {
 	GossipKey  func() []byte // returns nil if this node's key may be out of date
 	RootKeys   func(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error)
 	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to a node's URL service
+
+	JournalProgress func() []*journalpb.Progress // returns nothing on a follower
+	JournalAction   func(ctx context.Context, instanceID, action string) (output string, err error)
 }
 
 // Service answers for package waypoint.node.
@@ -250,6 +254,20 @@ func (s *Service) Exec(stream nodepb.NodeService_ExecServer) error {
 		return errs.New(errs.Invalid, "exec: the first message is not open")
 	}
 	return s.cfg.Sessions.Exec(stream.Context(), first.GetOpen(), stream)
+}
+
+// JournalProgress says how far the journals reach, if this node leads.
+func (s *Service) JournalProgress(context.Context, *nodepb.JournalProgressRequest) (*nodepb.JournalProgressResponse, error) {
+	return &nodepb.JournalProgressResponse{Workspaces: s.cfg.JournalProgress()}, nil
+}
+
+// JournalAction runs one of the journal's actions in a member of a database that is attached here.
+func (s *Service) JournalAction(ctx context.Context, req *nodepb.JournalActionRequest) (*nodepb.JournalActionResponse, error) {
+	output, err := s.cfg.JournalAction(ctx, req.GetInstanceId(), req.GetAction())
+	if err != nil {
+		return nil, err
+	}
+	return &nodepb.JournalActionResponse{Output: output}, nil
 }
 
 // Connect asks an instance that is attached here to connect to the calling node.

@@ -124,16 +124,17 @@ func (s *Service) sealRepository(store *backuppb.Store, password, checkpointID s
 	return &checkpointpb.Repository{Store: store.Public(), Sealed: sealed}, err
 }
 
-// restoringWork returns what a job needs to read a volume from the last checkpoint until the job's time. For a time
-// before the first checkpoint, the job gets the backups of the volume's former block.
+// restoringWork returns what a job needs to read a volume from the last checkpoint until the job's time, or from
+// the one with an ID. For a time before the first checkpoint, the job gets the backups of the volume's former block.
 func (s *Service) restoringWork(
-	tx *state.Tx, spec *jobpb.Spec, v *deploymentpb.Volume, b *volumepb.Backups,
+	tx *state.Tx, spec *jobpb.Spec, v *deploymentpb.Volume, b *volumepb.Backups, id string,
 ) (*volumepb.GetWorkResponse, error) {
 	tx = tx.For(access.Everything()) // The volume may be in the workspace that the job forks.
 	until := cmp.Or(spec.GetBackupAt(), spec.GetFork().GetAt())
 	for _, c := range slices.Backward(tx.CheckpointsWith(spec.GetProject(), v)) {
 		// Users see the times of backups in whole seconds.
-		if until != nil && c.GetTakenAt().GetSeconds() > until.GetSeconds() {
+		isLate := until != nil && c.GetTakenAt().GetSeconds() > until.GetSeconds()
+		if isLate || (id != "" && c.GetId() != id) {
 			continue
 		}
 		saved := c.Volume(v.GetName())
@@ -144,9 +145,10 @@ func (s *Service) restoringWork(
 			return nil, err
 		}
 		work.BackupId = saved.GetBackupId()
+		work.TakenAt = c.GetTakenAt()
 		return work, nil
 	}
-	if block := tx.Project(spec.GetProject()).BackupsOf(v.GetWorkspace(), v.GetName()); block != nil {
+	if block := tx.Project(spec.GetProject()).BackupsOf(v.GetWorkspace(), v.GetName()); block != nil && id == "" {
 		return s.workWith(tx, v, block, true)
 	}
 	return nil, errs.New(errs.NotFound, `volume %s has no backup until that time: see "waypoint backup list"`, v.GetName())

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
@@ -102,7 +103,18 @@ func describe(tx *state.Tx, p *projectpb.Project, v *deploymentpb.Volume, now ti
 		Backups: tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()).Public(),
 		Copies:  tx.CopiesOf(v),
 		Problem: tx.VolumeProblem(p, v, now),
+
+		JournalSince: journalSince(tx, p, v),
 	}
+}
+
+func journalSince(tx *state.Tx, p *projectpb.Project, v *deploymentpb.Volume) *timestamppb.Timestamp {
+	for _, c := range tx.CheckpointsWith(p.GetName(), v) {
+		if c.GetJournal() != nil && v.GetHasCopies() {
+			return c.GetTakenAt()
+		}
+	}
+	return nil
 }
 
 // selects reports whether a filter matches a volume. Ref has the volume's project and workspace, and the filter's app.
@@ -191,8 +203,12 @@ func (s *Service) GetWork(ctx context.Context, req *volumepb.GetWorkRequest) (*v
 	if err != nil {
 		return nil, err
 	}
+	if req.GetCheckpointId() != "" { // The volume's block may make backups of its own.
+		all := tx.For(access.Everything())
+		b = cmp.Or(all.DefaultBackups(all.Project(job.GetSpec().GetProject()), v), b)
+	}
 	if b.IsDefault() {
-		return s.restoringWork(tx, job.GetSpec(), v, b)
+		return s.restoringWork(tx, job.GetSpec(), v, b, req.GetCheckpointId())
 	}
 	return s.workWith(tx, v, b, job.GetSpec().ServesFiles())
 }

@@ -68,7 +68,11 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 	job := tx.Job(call.From(ctx).Attempt.GetJobId())
 	r := tx.RestoreMadeBy(job)
 	tx = tx.For(access.Everything()) // The state machine has checked that the submitter may read the checkpoint.
-	c := tx.Checkpoint(r.GetCheckpointId())
+	point := r.GetPoint()
+	if job.GetSpec().IsPart() { // The state machine has checked this one too.
+		point = job.GetSpec().GetCheckpoint().GetPoint()
+	}
+	c := state.AtPoint(tx, tx.Checkpoint(r.GetCheckpointId()), point)
 	whole := tx.WholeOf(job)
 	isInPlace := whole.RollsBackData() && whole.GetCheckpoint().GetRestore() != nil
 	if isInPlace {
@@ -111,6 +115,7 @@ func restoreInPlace(tx *state.Tx, job *jobpb.Job) *projectpb.Restore {
 	spec := tx.WholeOf(job)
 	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
 	r := &projectpb.Restore{Workspace: spec.GetWorkspace(), Phase: projectpb.Restore_PHASE_FETCHING, Id: "fetched", CheckpointId: id}
+	r.Point = spec.GetCheckpoint().GetPoint()
 	if !work.GetRecreates() {
 		return r
 	}

@@ -104,6 +104,10 @@ var admitted = map[string]string{
 	"waypoint.history.HistoryService/List":        "user",
 	"waypoint.history.HistoryService/PlanRestore": "user",
 
+	"waypoint.journal.JournalService/Find":       "user",
+	"waypoint.journal.JournalService/FindForJob": "job",
+	"waypoint.journal.JournalService/Read":       "job",
+
 	"waypoint.port.PortService/List":         "user job",
 	"waypoint.port.PortService/Check":        "user job",
 	"waypoint.port.PortService/ChangeRanges": "user",
@@ -287,6 +291,9 @@ var admitted = map[string]string{
 	"waypoint.node.NodeService/CountLines":     "node",
 	"waypoint.node.NodeService/Exec":           "node",
 	"waypoint.node.NodeService/JobOutput":      "node",
+
+	"waypoint.node.NodeService/JournalProgress": "node",
+	"waypoint.node.NodeService/JournalAction":   "node",
 
 	"waypoint.sso.SSOService/GetSettings": "user",
 	"waypoint.sso.SSOService/SetSettings": "user",

@@ -74,6 +74,7 @@ type storage struct {
 	spares         map[spare]fetchedFiles
 	instants       map[string]instant // by checkpoint ID
 	bucket         map[string]content // restic's snapshots, by ID
+	points         []point            // of all journals, oldest first
 	uploads        map[string]content // by the path in the job
 }
 

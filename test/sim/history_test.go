@@ -24,7 +24,7 @@ import (
 // This file follows "waypoint restore": its command, and the jobs of package runner that restore in place.
 
 func historyOf(w *world) (*history.Service, context.Context) {
-	service := history.New(history.Config{State: call.NewState(w.store, nil), Now: time.Now})
+	service := history.New(history.Config{State: call.NewState(w.store, nil), Search: w.searchJournal, Now: time.Now})
 	return service, call.With(w.ctx, &call.Info{Scope: access.Everything(), Stale: true})
 }
 
@@ -97,7 +97,7 @@ func restoreInPlaceOf(a *attempt) (*projectpb.Restore, *checkpointpb.Checkpoint)
 	if c == nil {
 		fail("the backup no longer exists")
 	}
-	r := &projectpb.Restore{Phase: projectpb.Restore_PHASE_FETCHING, Id: c.GetId()}
+	r := &projectpb.Restore{Phase: projectpb.Restore_PHASE_FETCHING, Id: c.GetId(), Point: spec.GetCheckpoint().GetPoint()}
 	if work.GetRecreates() {
 		r.Id = cmp.Or(a.spec.GetPartOf().GetJobId(), a.job.GetId())
 		if a.tx.Project(project).Volume(a.site.workspace, work.GetVolume()) != nil {
@@ -143,7 +143,7 @@ func restoreInPlace(a *attempt) {
 func dataToRestore(a *attempt, c *checkpointpb.Checkpoint) dataset {
 	work := a.spec.GetCheckpoint().GetRestore()
 	if work.GetFromBucket() {
-		return dataOfBackup(a.world, c)
+		return dataAtPoint(a, c, a.spec.GetCheckpoint().GetPoint())
 	}
 	check(state.CheckSnapshots(a.tx, c))
 	data := dataset{}
@@ -199,6 +199,11 @@ func filesToRestore(a *attempt) content {
 	for _, c := range a.tx.Checkpoints(project, a.site.workspace) {
 		if id := c.Volume(name).GetBackupId(); id != "" && proto.Equal(c.GetTakenAt(), at) {
 			return a.storage.bucket[id]
+		}
+	}
+	for _, p := range a.storage.points {
+		if p.workspace == a.site.workspace && p.at.Equal(at.AsTime()) {
+			return p.data[name]
 		}
 	}
 	fail("the backup no longer exists")

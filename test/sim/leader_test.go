@@ -59,6 +59,7 @@ func electLeader(w *world) {
 	start("copies", func(t leaderTask) { t.follow(5*time.Second, copies.Plan) })
 	start("backups", func(t leaderTask) { t.follow(15*time.Second, backups.Plan) })
 	start("manifests", func(t leaderTask) { t.follow(time.Minute, planManifest) })
+	start("journal", leaderTask.keepJournals)
 	start("contact", leaderTask.watchMachines)
 	start("drain", leaderTask.drainMachines)
 	start("evacuations", func(t leaderTask) { t.follow(5*time.Second, drain.PlanEvacuations) })

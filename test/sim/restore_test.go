@@ -54,7 +54,7 @@ func restoreWorkspace(a *attempt) {
 
 // restoreData reads all backups while the apps run. Only then does it stop the apps, and exchange their data.
 func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
-	data := dataOfBackup(a.world, c)
+	data := dataAtPoint(a, c, r.GetPoint())
 	begin := func() {
 		a.site.beginReplacement("restore "+r.GetId(), data)
 		for part, writes := range data {
@@ -150,7 +150,7 @@ func volumeSteps(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) f
 	return func(step jobpb.CheckpointWork_Step) {
 		var failures []error
 		for _, name := range names {
-			work := &jobpb.CheckpointWork{Id: c.GetId(), Step: step}
+			work := &jobpb.CheckpointWork{Id: c.GetId(), Step: step, Point: r.GetPoint()}
 			failures = append(failures, try(func() { a.runPartOn(targets[name], name, work) }))
 		}
 		check(failures...)
@@ -168,7 +168,7 @@ func restoreVolume(a *attempt) {
 	switch a.spec.GetCheckpoint().GetStep() {
 	case jobpb.CheckpointWork_STEP_FETCH:
 		a.work("fetch volume " + name)
-		a.storage.spares[fetched] = fetchedFiles{a.storage.bucket[c.Volume(name).GetBackupId()], time.Now().Add(spareLifetime)}
+		a.storage.spares[fetched] = fetchedFiles{dataAtPoint(a, c, a.spec.GetCheckpoint().GetPoint())[name], time.Now().Add(spareLifetime)}
 		return
 	case jobpb.CheckpointWork_STEP_INSTALL:
 		installVolume(a, r, fetched)

@@ -1,0 +1,211 @@
+package journal
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/journalpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/access"
+	"waypoint/internal/backup"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/journal"
+)
+
+// A search reads and checks all entries that a restore would apply. So the user learns of a missing or damaged one
+// before anything changes, and all volumes and databases end at the same point.
+
+// Search returns the last point of a workspace up to a time. With the name of a volume, the point is only for that.
+func (s *Service) Search(
+	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time,
+) (*journalpb.Found, error) {
+	saved := tx.OwnCheckpoints(ref.Project, ref.Workspace)
+	base := lastBase(saved, until, func(c *checkpointpb.Checkpoint) bool { return canBringBack(c, volume) })
+	if base == nil || !until.After(base.GetTakenAt().AsTime()) {
+		return &journalpb.Found{}, nil
+	}
+	// The cluster from which this one was restored may have gone on with its journal.
+	settings := tx.For(access.Everything()).Bucket()
+	restoredAt := settings.GetRestore().GetStartedAt().AsTime()
+	if !bucket.IsOwnFolder(settings, base.GetJournal().GetFolder()) && restoredAt.Before(until) {
+		until = restoredAt
+	}
+	chain, err := s.follow(ctx, tx, base, until)
+	if err != nil {
+		return nil, err
+	}
+	search := search{base: base, saved: saved, volume: volume, entries: chain.Entries}
+	found := search.lastPoint()
+	if chain.Fault != nil {
+		found.Fault = chain.Fault.Error()
+	}
+	if chain.IsCut && found.GetLimit() == "" {
+		found.Limit = "the journal was interrupted then, and has begun anew with a later backup"
+	}
+	return found, nil
+}
+
+// lastBase returns the last of some saved checkpoints up to a time that is a base and fits, or nil.
+func lastBase(saved []*checkpointpb.Checkpoint, until time.Time, fits func(*checkpointpb.Checkpoint) bool) *checkpointpb.Checkpoint {
+	for _, c := range slices.Backward(saved) {
+		if c.GetJournal() != nil && !c.GetTakenAt().AsTime().After(until) && fits(c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// canBringBack reports whether the cluster's bucket has a checkpoint's files of a volume with copies or, without a name,
+// all of the checkpoint.
+func canBringBack(c *checkpointpb.Checkpoint, volume string) bool {
+	if volume == "" {
+		return c.IsWhole()
+	}
+	volumes, _ := backup.WithoutMissing(c)
+	v := c.Volume(volume)
+	return slices.Contains(volumes, v) && v.GetId() != "" && v.GetRepository().GetStore().GetGateway()
+}
+
+func (s *Service) follow(ctx context.Context, tx *state.Tx, base *checkpointpb.Checkpoint, until time.Time) (journal.Chain, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, backup.SearchLimit, fmt.Errorf("no result within %s", backup.SearchLimit))
+	defer cancel()
+	select {
+	case s.searching <- struct{}{}:
+		defer func() { <-s.searching }()
+	case <-ctx.Done():
+		return journal.Chain{}, unreadable(context.Cause(ctx))
+	}
+	j, err := s.journalOf(tx, base)
+	if err != nil {
+		return journal.Chain{}, err
+	}
+	segment, _ := journal.ParseSegment(base.GetJournal().GetSegment()) // The leader has made the name.
+	chain, err := j.Follow(ctx, segment, until)
+	return chain, unreadable(err)
+}
+
+// search chooses among the entries that follow a base.
+type search struct {
+	base    *checkpointpb.Checkpoint
+	saved   []*checkpointpb.Checkpoint // of the workspace
+	volume  string                     // empty for the whole workspace
+	entries []journal.Entry
+}
+
+func (s search) lastPoint() *journalpb.Found {
+	found := &journalpb.Found{}
+	for i, e := range slices.Backward(s.entries) {
+		if e.Name.IsBase() {
+			continue
+		}
+		releases, misfit := s.releasesOf(e)
+		if misfit != "" {
+			found.Limit = misfit
+			continue
+		}
+		found.Point = s.pointAt(i)
+		found.CheckpointId = releases.GetId()
+		found.ExactAt = s.exactUpTo(i)
+		break
+	}
+	return found
+}
+
+// releasesOf returns the saved checkpoint with which an entry can be restored, or why there is none.
+func (s search) releasesOf(e journal.Entry) (_ *checkpointpb.Checkpoint, misfit string) {
+	if s.volume != "" {
+		if e.Volume(s.volume).GetId() != s.base.Volume(s.volume).GetId() {
+			return nil, "volume " + s.volume + " is not in the journal"
+		}
+		return s.base, ""
+	}
+	for _, c := range s.saved[slices.Index(s.saved, s.base):] {
+		if c.IsWhole() && journal.Misfit(e.Entry, s.base, c) == "" {
+			return c, ""
+		}
+	}
+	return nil, journal.Misfit(e.Entry, s.base, s.base)
+}
+
+// pointAt returns the point of the entry with an index.
+func (s search) pointAt(index int) *journalpb.Point {
+	last := s.entries[index]
+	point := &journalpb.Point{BaseId: s.base.GetId(), Entry: last.Name.String(), TakenAt: timestamppb.New(last.Name.Time())}
+	for _, e := range s.entries[1 : index+1] {
+		for _, v := range e.Changed() {
+			if !point.Changes(v.GetName()) {
+				point.ChangedVolumes = append(point.ChangedVolumes, v.GetName())
+			}
+		}
+	}
+	if s.volume != "" {
+		return point
+	}
+	point.Inexact = s.inexact(last)
+	for _, db := range s.base.GetDatabases() {
+		if db.GetLsn() == "" {
+			continue
+		}
+		position := journalpb.PositionOf(last.GetDatabases(), db.GetRecord().GetId())
+		if position.GetReadAt().AsTime().Before(s.base.GetTakenAt().AsTime()) { // Its archive was behind.
+			position = &journalpb.Position{DatabaseId: db.GetRecord().GetId(), Lsn: db.GetLsn(), Timeline: db.GetTimeline()}
+		}
+		point.Databases = append(point.Databases, position)
+	}
+	return point
+}
+
+// inexact says why the whole workspace would not be of one instant after a restore to an entry.
+func (s search) inexact(e journal.Entry) []string {
+	reasons := slices.Clone(e.GetInexact())
+	for _, db := range s.base.GetDatabases() {
+		if db.GetLsn() == "" && db.GetRepository() != nil {
+			reasons = append(reasons, "database "+db.GetName()+" is Redis, which has no journal and comes from the backup before")
+		}
+	}
+	return reasons
+}
+
+// exactUpTo returns the time of the last state up to the entry with an index that is of one instant, or nil.
+func (s search) exactUpTo(index int) *timestamppb.Timestamp {
+	for _, e := range slices.Backward(s.entries[:index+1]) {
+		if _, misfit := s.releasesOf(e); !e.Name.IsBase() && misfit == "" && len(s.inexact(e)) == 0 {
+			return timestamppb.New(e.Name.Time())
+		}
+	}
+	if len(s.base.GetInexact()) > 0 {
+		return nil
+	}
+	return s.base.GetTakenAt()
+}
+
+// searchLeadingTo returns the point at which the journal leads to a checkpoint from the base before it. There is none if
+// the chain has begun with that checkpoint.
+func (s *Service) searchLeadingTo(ctx context.Context, tx *state.Tx, c *checkpointpb.Checkpoint) (*journalpb.Found, error) {
+	own, isBase := journal.ParseSegment(c.GetJournal().GetSegment())
+	isOnChain := func(other *checkpointpb.Checkpoint) bool {
+		isEarlier := other != c && other.IsWhole()
+		return isEarlier && other.GetJournal().GetChain() == c.GetJournal().GetChain() && other.GetFolder() == c.GetFolder()
+	}
+	base := lastBase(tx.OwnCheckpoints(c.GetProject(), c.GetWorkspace()), c.GetTakenAt().AsTime(), isOnChain)
+	if !isBase || base == nil {
+		return &journalpb.Found{}, nil
+	}
+	chain, err := s.follow(ctx, tx, base, own.Time().Add(time.Minute)) // The entries before a base can be a little newer.
+	if err != nil {
+		return nil, err
+	}
+	end := slices.IndexFunc(chain.Entries, func(e journal.Entry) bool { return e.Name.Segment == own })
+	switch {
+	case end >= 0:
+		return &journalpb.Found{Point: search{base: base, entries: chain.Entries}.pointAt(end), CheckpointId: c.GetId()}, nil
+	case chain.Fault != nil:
+		return &journalpb.Found{Fault: chain.Fault.Error()}, nil
+	}
+	return &journalpb.Found{Fault: "the objects in the folder " + own.String() + " of the journal are missing"}, nil
+}
