@@ -20,6 +20,7 @@ import (
 	"waypoint/agent/edge"
 	"waypoint/agent/edge/zone/provider"
 	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/journal"
 	"waypoint/agent/leader/notify"
 	"waypoint/api/nodepb"
 	"waypoint/cluster"
@@ -67,6 +68,7 @@ type Agent struct {
 	silentMachines func() []string
 	lock           lockService
 	bucket         *rpcbucket.Access
+	journals       *journal.Task
 	audit          *logfile.Log       // nil if the audit log is off
 	appLogs        *collect.Collector // keeps the log lines of apps and sends them to log drains
 	usageFile      string             // carries the figures of charts over a restart

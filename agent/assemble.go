@@ -22,6 +22,7 @@ import (
 	"waypoint/agent/leader/rollout"
 	"waypoint/agent/schedules"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
@@ -45,6 +46,7 @@ import (
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
 	rpcjob "waypoint/rpc/job"
+	rpcjournal "waypoint/rpc/journal"
 	rpclogs "waypoint/rpc/logs"
 	rpcmachine "waypoint/rpc/machine"
 	rpcnode "waypoint/rpc/node"
@@ -216,6 +218,7 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 
 	a.lookAfterCopies(store)
 	a.lookAfterBucket(store)
+	a.keepJournals(store)
 
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
 	a.unlessReplaced("schedules", scheduler.Run)
@@ -325,6 +328,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 		Peer:   peer,
 		Logger: a.logger.Named("image"),
 	})
+	journals := rpcjournal.New(rpcjournal.Config{State: replicated, Client: a.bucket.Client})
 	return []service{
 		a.hostnames,
 		a.images,
@@ -346,8 +350,9 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Peer:    peer,
 			Logger:  a.logger.Named("upload"),
 		}),
-		rpcbackup.New(rpcbackup.Config{State: replicated, Check: a.bucket.Check, Now: now}),
-		rpchistory.New(rpchistory.Config{State: replicated, Now: now}),
+		rpcbackup.New(rpcbackup.Config{State: replicated, Check: a.bucket.Check, Journals: a.journalProgress, Now: now}),
+		journals,
+		rpchistory.New(rpchistory.Config{State: replicated, Search: journals.Search, Now: now}),
 		rpcvolume.New(rpcvolume.Config{
 			State:   replicated,
 			Keyring: keyring,
@@ -417,22 +422,24 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 	return []service{
 		servers,
 		rpcnode.New(rpcnode.Config{
-			Consensus:  c.Consensus,
-			Clock:      c.Consensus.Clock,
-			Removal:    c.Membership.Removal,
-			Leadership: c.Membership.Leadership,
-			Leases:     a.jobs,
-			Lock:       a.lock.leases,
-			Instances:  a.instances,
-			Sessions:   a.execs,
-			Tunnels:    a.tunnels,
-			Edge:       a.edge,
-			Requests:   a.edge,
-			Outputs:    a.runners,
-			Local:      local,
-			GossipKey:  c.Membership.GossipKeys.Current,
-			RootKeys:   c.RootKeys.Answer,
-			ProbeURL:   probe.URL,
+			Consensus:       c.Consensus,
+			Clock:           c.Consensus.Clock,
+			Removal:         c.Membership.Removal,
+			Leadership:      c.Membership.Leadership,
+			Leases:          a.jobs,
+			Lock:            a.lock.leases,
+			Instances:       a.instances,
+			Sessions:        a.execs,
+			Tunnels:         a.tunnels,
+			Edge:            a.edge,
+			Requests:        a.edge,
+			Outputs:         a.runners,
+			Local:           local,
+			GossipKey:       c.Membership.GossipKeys.Current,
+			RootKeys:        c.RootKeys.Answer,
+			ProbeURL:        probe.URL,
+			JournalProgress: func() []*journalpb.Progress { return a.journals.Progress() },
+			JournalAction:   a.runJournalAction,
 		}),
 	}
 }

@@ -18,13 +18,11 @@ import (
 	"waypoint/rpc/checkpoint"
 )
 
-// newCheckpointService returns the service that takes checkpoints. It shares the edge's connections to machines.
+// newCheckpointService returns the service that takes checkpoints.
 func newCheckpointService(a *Agent, replicated *call.State) *checkpoint.Service {
 	return checkpoint.New(checkpoint.Config{
 		State: replicated,
-		Link: func(m *machinepb.Machine) (linkpb.LinkServiceClient, error) {
-			return a.links.Client(link.Target{Addr: m.GetAddr(), Key: m.GetFacts().GetStore().GetKey()})
-		},
+		Link:  a.linkTo,
 		Exec: func(ctx context.Context, open *execpb.Open, stdin io.Reader, stdout io.Writer) error {
 			home := homeNode{agent: a, instanceID: open.GetInstanceId()}
 			const maxStderr = 512
@@ -38,6 +36,11 @@ func newCheckpointService(a *Agent, replicated *call.State) *checkpoint.Service 
 		},
 		Now: a.cluster.Consensus.Clock.Now,
 	})
+}
+
+// linkTo returns a client for the service of a machine. It shares the edge's connections.
+func (a *Agent) linkTo(m *machinepb.Machine) (linkpb.LinkServiceClient, error) {
+	return a.links.Client(link.Target{Addr: m.GetAddr(), Key: m.GetFacts().GetStore().GetKey()})
 }
 
 // homeNode starts exec sessions at the home node of an instance, with the rights of this node. Of the methods of its

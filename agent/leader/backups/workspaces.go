@@ -148,6 +148,10 @@ func savingDue(tx *state.Tx, b *state.WorkspaceBackup) time.Time {
 	default:
 		regular = regular.Add(b.Every)
 	}
+	wanted := state.JournalTrouble(tx, state.WorkspaceOf(b.Draft)).GetBaseDueAt()
+	if wanted.AsTime().After(b.Saved.GetTakenAt().AsTime()) && wanted.AsTime().Before(regular) {
+		regular = wanted.AsTime()
+	}
 	if failure := b.Status.GetBackupFailure(); failure != nil {
 		return retryAt(regular, failure.GetAt().AsTime(), maxSavingRetry)
 	}

@@ -104,6 +104,7 @@ func essentials(tx *state.Tx) string {
 	}
 	for _, site := range tx.SitesToRestore() {
 		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut())
+		parts = append(parts, tx.Checkpoint(site.GetCheckpointId()).GetJournal().GetSegment())
 	}
 	return fmt.Sprintln(parts...)
 }

@@ -143,7 +143,7 @@ func backupStep(status *checkpointpb.StatusResponse) guideStep {
 		return step
 	}
 	step.Done = step.Problem == ""
-	step.Text = "On a new machine, the recovery file brings back " + appName(ref) + " as it was at " + exact(site.GetRestorableTo()) + "."
+	step.Text = "On a new machine, the recovery file brings back " + appName(ref) + " as it was at " + exact(site.NewestData()) + "."
 	return step
 }
 

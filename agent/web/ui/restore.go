@@ -17,8 +17,10 @@ import (
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/client"
 	"waypoint/client/prepare"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -68,7 +70,7 @@ func planRestore(v *view, query url.Values) (*historypb.Plan, error) {
 		request.At = timestamppb.New(cmp.Or(at, v.now)) // Today's date is the zero time.
 		query.Set("at", timeParameter(request.At))
 	}
-	plan, err := historypb.NewHistoryServiceClient(v.conn).PlanRestore(v.ctx, request)
+	plan, err := historypb.NewHistoryServiceClient(v.conn).PlanRestore(v.ctx, request, client.Waits(backup.SearchLimit))
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: until then, use `+
 			`"waypoint backup restore", "waypoint volume restore" or "waypoint database restore"`)
