@@ -145,6 +145,10 @@ func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 		return true, copytree.Clone(args[1], args[2])
 	case len(args) >= 3 && (args[0] == "--read-files" || args[0] == "--write-files"):
 		return true, serveFiles(args[1], args[2], args[3:], args[0] == "--write-files")
+	case len(args) == 2 && args[0] == "--replay":
+		return true, replay(args[1])
+	case len(args) == 3 && args[0] == "--compare":
+		return true, copytree.Compare(args[1], args[2])
 	case len(args) == 3 && args[0] == "--stage-files":
 		return true, stageFiles(args[1], args[2])
 	case len(args) == 5 && args[0] == "--swap":

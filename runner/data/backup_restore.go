@@ -9,8 +9,10 @@ import (
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/errs"
 	"waypoint/internal/allowance"
 	"waypoint/runner/databases"
 	"waypoint/runner/job"
@@ -23,6 +25,8 @@ type BackupRestore struct {
 	Job    Job
 	Work   *workspacepb.GetWorkResponse // what Load has read
 	Images map[string]string            // the names that the checkpoint's images have now
+
+	tested *journalpb.Point // for a test: where the journal reaches the checkpoint, if it does
 }
 
 func (r *BackupRestore) api() workspacepb.RestoreServiceClient {
@@ -49,6 +53,9 @@ func (r *BackupRestore) Advance(ctx context.Context, phase projectpb.Restore_Pha
 
 // Run reads all backups while the apps serve, and exchanges the data in the frame. Afterward the apps can be deployed.
 func (r *BackupRestore) Run(ctx context.Context, frame Frame) error {
+	if err := r.checkJournal(ctx); err != nil {
+		return err
+	}
 	isFetched := false
 	driver := Driver{Items: r.items(), RunStage: r.Job.Stage, KeepsGoing: true, Warn: r.Job.warn}
 	err := driver.Run(ctx, func(ctx context.Context, install func(context.Context) error) error {
@@ -73,6 +80,26 @@ func (r *BackupRestore) Run(ctx context.Context, frame Frame) error {
 		return err
 	}
 	return r.Load(ctx)
+}
+
+// checkJournal lets a test read the journal from the backup before up to its own.
+func (r *BackupRestore) checkJournal(ctx context.Context) error {
+	if !r.Job.Spec.TestsRestore() || r.Work.GetCheckpoint().GetJournal() == nil {
+		return nil
+	}
+	return r.Job.Stage("check journal", "", func() (string, error) {
+		found, err := volumes.FindPoint(ctx, r.Job.Conn)
+		r.tested = found.GetPoint()
+		switch {
+		case err != nil:
+			return "", err
+		case found.GetFault() != "":
+			return "", errs.New(errs.Conflict, `the journal is broken: %s; "waypoint backup now" gives it a new base`, found.GetFault())
+		case r.tested == nil:
+			return "it has begun with this backup, so there is nothing to replay", nil
+		}
+		return "all objects since backup " + r.tested.GetBaseId() + " are sound", nil
+	})
 }
 
 func (r *BackupRestore) items() (items []Item) {
@@ -109,6 +136,8 @@ func (r *BackupRestore) volumeItems() (items []Item) {
 			continue
 		}
 		swap := &volumeParts{job: r.Job, name: name, target: r.runnerFor(name), isRestored: isRestored, isInPlace: r.Work.GetInPlace()}
+		swap.point = restore.GetPoint()
+		swap.tested = r.tested
 		item := Item{Swap: swap, Title: "volume " + name, Concurrent: true}
 		if !isRestored {
 			item.FetchStage = Stage{Name: swap.fetchStage()}
@@ -135,6 +164,8 @@ type volumeParts struct {
 	job    Job
 	name   string
 	target *jobpb.Target
+	// point is that of the restore, and tested that of BackupRestore. Either may be nil.
+	point, tested *journalpb.Point
 
 	isRestored bool // an earlier job has installed the files, but may not have discarded its spare
 	isInPlace  bool // no later job goes on from the spare
@@ -148,7 +179,13 @@ func (v *volumeParts) Fetch(ctx context.Context) (string, error) {
 	if v.isRestored {
 		return "", nil
 	}
-	return v.submit(ctx, jobpb.CheckpointWork_STEP_FETCH, v.job.Progress(v.fetchStage()))
+	progress := v.job.Progress(v.fetchStage())
+	message, err := v.submit(ctx, jobpb.CheckpointWork_STEP_FETCH, progress)
+	if err != nil || !v.tested.Changes(v.name) {
+		return message, err
+	}
+	compared, err := v.submit(ctx, jobpb.CheckpointWork_STEP_COMPARE, progress)
+	return message + "; " + compared, err
 }
 
 func (v *volumeParts) Install(ctx context.Context) (string, error) {
@@ -173,7 +210,10 @@ func (v *volumeParts) Discard(ctx context.Context) error {
 }
 
 func (v *volumeParts) submit(ctx context.Context, step jobpb.CheckpointWork_Step, progress func(string)) (string, error) {
-	work := &jobpb.CheckpointWork{Id: v.job.Spec.GetCheckpoint().GetId(), Step: step}
+	work := &jobpb.CheckpointWork{Id: v.job.Spec.GetCheckpoint().GetId(), Step: step, Point: v.point}
+	if step == jobpb.CheckpointWork_STEP_COMPARE {
+		work.Point = v.tested
+	}
 	return job.RunPart(ctx, v.job.Job, job.NewPart(v.job.Job, v.target, v.name, work), progress)
 }
 
@@ -186,7 +226,7 @@ func restorePart(ctx context.Context, j Job, stage string) (string, error) {
 	}
 	swap := volumes.BackupRestore{Job: j.volume(stage), Work: r.Work}
 	step := j.Spec.GetCheckpoint().GetStep()
-	if step != jobpb.CheckpointWork_STEP_FETCH && step != jobpb.CheckpointWork_STEP_INSTALL {
+	if step == jobpb.CheckpointWork_STEP_DISCARD {
 		return "the fetched files are removed", swap.Discard(ctx)
 	}
 	c := r.Work.GetCheckpoint()
@@ -199,6 +239,9 @@ func restorePart(ctx context.Context, j Job, stage string) (string, error) {
 		return "", err
 	}
 	swap.Image = cmp.Or(images[image], image)
+	if step == jobpb.CheckpointWork_STEP_COMPARE {
+		return swap.Compare(ctx)
+	}
 	if step == jobpb.CheckpointWork_STEP_FETCH {
 		message, err := swap.Fetch(ctx)
 		if err != nil {

@@ -74,13 +74,7 @@ func (a Archives) awaitBaseBackup(ctx context.Context, status *databasepb.Status
 
 func lacksBaseBackup(status *databasepb.Status) bool {
 	db := status.GetDatabase()
-	return db.GetState() == databasepb.State_STATE_READY && !isUnbroken(db.GetBackups(), status)
-}
-
-// isUnbroken reports whether there is a backup after which neither a failover nor a failure may have left a gap.
-func isUnbroken(backups *databasepb.Backups, status *databasepb.Status) bool {
-	failedOver := status.With(databasepb.Role_ROLE_PRIMARY).GetTimeline() > backups.GetTimeline()
-	return backups.GetFullAt() != nil && backups.GetStatus().UnresolvedFailure() == nil && !failedOver
+	return db.GetState() == databasepb.State_STATE_READY && !db.GetBackups().IsUnbroken(status)
 }
 
 // Archive returns a message for users once the backups of a database have all that it had at a checkpoint. It notes the
@@ -101,7 +95,7 @@ func (a Archives) Archive(ctx context.Context, taken *checkpointpb.Database) (st
 		return "", err
 	}
 	primary := status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
-	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !isUnbroken(record.GetBackups(), status) {
+	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !record.GetBackups().IsUnbroken(status) {
 		return "", errs.New(errs.Conflict, "the backups of its present primary do not reach up to this moment yet: try again")
 	}
 	t := &target{Job: a.job, db: record}
@@ -170,7 +164,7 @@ func (a Archives) secure(ctx context.Context, name string, timeline uint64) erro
 	}
 	t := &target{Job: a.job, db: status.GetDatabase()}
 	failedOver := timeline != 0 && status.With(databasepb.Role_ROLE_PRIMARY).GetTimeline() != timeline
-	if failedOver || !isUnbroken(t.db.GetBackups(), status) {
+	if failedOver || !t.db.GetBackups().IsUnbroken(status) {
 		return errs.New(errs.Conflict, `it has no backup since its last failure or failover: see "waypoint database status"`)
 	}
 	if err := a.flush(ctx, status); err != nil || t.db.GetSpec().Location() != "" {

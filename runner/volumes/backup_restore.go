@@ -88,21 +88,36 @@ func (r BackupRestore) openSpare(ctx context.Context) (*dockervolume.Volume, err
 	return dockervolume.Open(ctx, r.Job.App, r.spareName(), r.Job.Output)
 }
 
-func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, expires bool) (string, error) {
+// Compare replays the journal from the backup before the fetched one, and fails unless that leads to the same files. The
+// job's work is that of the point at which the journal reaches the fetched backup.
+func (r BackupRestore) Compare(ctx context.Context) (string, error) {
+	return r.unlessRestored(ctx, func(ctx context.Context, spare *dockervolume.Volume) (string, error) {
+		if !spare.Exists {
+			return "", errs.New(errs.NotFound, "the fetched files are no longer on %s: repeat the command", spare.Host)
+		}
+		toolbox, err := spare.Scratch(ctx, r.Image)
+		if err != nil {
+			return "", err
+		}
+		defer toolbox.Close(ctx)
+		if _, err := r.read(ctx, spare, toolbox); err != nil {
+			return "", err
+		}
+		replayed := dockervolume.Fetched{Volume: spare, Files: toolbox, Entrypoint: r.Job.Entrypoint}
+		if err := replayed.Compare(ctx); err != nil {
+			return "", fmt.Errorf("compare the backup with the journal since the backup before: %w", err)
+		}
+		return "the journal leads from the backup before to the same files", nil
+	})
+}
+
+// read gives a toolbox the files of the backup, or of the job's point, and returns the size of the backup.
+func (r BackupRestore) read(ctx context.Context, spare *dockervolume.Volume, toolbox *dockervolume.Toolbox) (size uint64, _ error) {
 	store := r.saved().GetRepository().GetStore()
 	r.Job.Hide(store.GetSecretAccessKey())
 	r.Job.Hide(r.Work.GetPasswords()...)
-	if err := spare.Remove(ctx); err != nil {
-		return "", err
-	}
-	toolbox, err := spare.AsScratch(ctx, r.Image, expires)
-	if err != nil {
-		return "", err
-	}
-	defer toolbox.Close(ctx)
 	repo := &restic.Repository{Shell: toolbox, Passwords: r.Work.GetPasswords(), Cache: restoreCache, Output: r.Job.Output}
-	var size uint64
-	err = inBucket(ctx, store, repo, func(ctx context.Context, repo *restic.Repository) error {
+	err := inBucket(ctx, store, repo, func(ctx context.Context, repo *restic.Repository) error {
 		snapshot, err := repo.Find(ctx, r.saved().GetBackupId())
 		if err != nil {
 			return err
@@ -112,7 +127,23 @@ func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, ex
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", store.Location(), err)
+		return 0, fmt.Errorf("%s: %w", store.Location(), err)
+	}
+	return size, journal{r.Job}.replay(ctx, spare, toolbox, r.Job.Spec.GetCheckpoint().GetPoint())
+}
+
+func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, expires bool) (string, error) {
+	if err := spare.Remove(ctx); err != nil {
+		return "", err
+	}
+	toolbox, err := spare.AsScratch(ctx, r.Image, expires)
+	if err != nil {
+		return "", err
+	}
+	defer toolbox.Close(ctx)
+	size, err := r.read(ctx, spare, toolbox)
+	if err != nil {
+		return "", err
 	}
 	// Restic does not sync, and after a loss of power the cluster would still take the volume for restored.
 	code, err := toolbox.Run(ctx, []string{"sync"}, nil, r.Job.Output, r.Job.Output)

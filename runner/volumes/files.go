@@ -34,9 +34,10 @@ func ServeFiles(ctx context.Context, j *Job, user filetree.Conn) error {
 	if err != nil {
 		return err
 	}
+	source = journal{j}.withPoint(ctx, source)
 	f := &filesJob{user: user, files: j.files()}
 	if source.TriesBackups {
-		f.job, err = j.open(ctx)
+		f.job, err = journal{j}.openSource(ctx, source)
 	} else {
 		f.job, err = j.openRecord(ctx, source.GetVolume())
 	}
@@ -206,7 +207,14 @@ func (f *filesJob) serveBackup(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
-	f.job.printf("From the backup of %s.\n", TimeText(copies[0].Time))
+	f.job.printf("From %s.\n", describeBackup(copies[0].Snapshot, f.job.point))
+	if f.job.point.Changes(s.Name()) { // The changes can come from any file, so all are needed.
+		if err := f.job.fetchCopy(ctx, toolbox, copies[0]); err != nil {
+			return err
+		}
+		f.files.Backup = toolbox
+		return f.job.volume.Serve(ctx, f.files, f.user)
+	}
 	if f.access() == jobpb.FilesWork_ACCESS_LIST {
 		return filetree.Serve(f.user, backupTree{ctx: ctx, job: f.job, toolbox: toolbox, backup: copies[0]})
 	}

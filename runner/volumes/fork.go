@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/task"
@@ -25,13 +26,16 @@ type Source struct {
 	Snapshot *copiespb.Snapshot
 	// TriesBackups is true if there may be a backup up to that time which is newer than Snapshot.
 	TriesBackups bool
+	// TriesJournal is true if there may be such a point in the journal. Point is set once one has been found.
+	TriesJournal bool
+	Point        *journalpb.Point
 }
 
 // Name returns what the project file calls the volume.
 func (s Source) Name() string { return s.GetVolume().GetName() }
 
 // NeedsEngine reports whether the copy is made by Fork.Here on the volume's machine, and not by Fork.BySnapshot.
-func (s Source) NeedsEngine() bool { return s.TriesBackups || s.GetCopies() == nil }
+func (s Source) NeedsEngine() bool { return s.TriesBackups || s.TriesJournal || s.GetCopies() == nil }
 
 // prefersSnapshot reports whether the source has a snapshot, and findCopies has found no newer backup.
 func (s Source) prefersSnapshot(copies []backupCopy, err error) bool {
@@ -57,6 +61,7 @@ func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 	// The record says nothing certain about the oldest backup, because keepers can differ.
 	newestBackup := v.GetBackups().GetStatus().GetBackedUpAt()
 	s.TriesBackups = newestBackup != nil && newestBackup.AsTime().After(s.Snapshot.GetCreatedAt().AsTime())
+	s.TriesJournal = v.GetJournalSince() != nil && at.After(v.GetJournalSince().AsTime()) && at.After(s.Snapshot.GetCreatedAt().AsTime())
 	if s.Snapshot == nil && !s.TriesBackups {
 		return s, errs.New(errs.NotFound, "volume %s has no backup until %s: "+
 			"choose a later time, or leave out -at", s.Name(), TimeText(at))
@@ -168,12 +173,17 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 	if at < 0 {
 		return "", errs.New(errs.Conflict, "volume %s has changed meanwhile: try again", j.Spec.GetVolume())
 	}
-	s := sources[at]
+	s := journal{j.Job}.withPoint(ctx, sources[at])
 	switch {
-	case !s.NeedsEngine():
-		return j.BySnapshot(ctx, s)
 	case s.TriesBackups:
-		return j.run(ctx, func(open *openJob, ctx context.Context) (string, error) { return open.forkBackup(ctx, s) })
+		open, err := journal{j.Job}.openSource(ctx, s)
+		if err != nil {
+			return "", err
+		}
+		defer open.volume.Close()
+		return open.forkBackup(ctx, s)
+	case s.GetCopies() != nil:
+		return j.BySnapshot(ctx, s)
 	}
 	volume, err := dockervolume.Open(ctx, j.App, s.GetVolume().GetSource(), j.Output)
 	if err != nil {
@@ -208,7 +218,7 @@ func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 		return "", err
 	}
 	defer toolbox.Close(ctx)
-	message := fmt.Sprintf("on %s, from the backup of %s", j.volume.Host, TimeText(restored.Time))
+	message := fmt.Sprintf("on %s, from %s", j.volume.Host, describeBackup(restored, j.point))
 	return message, Fork{j.Job}.copyFiles(ctx, s, j.volume, toolbox)
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/api/journalpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -171,6 +172,14 @@ func (j *openJob) reportRestored(ctx context.Context) error {
 // TimeText formats the time of a backup for messages.
 func TimeText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
+// describeBackup names what a job reads: a backup, or the point to which it goes on from there. The point may be nil.
+func describeBackup(s restic.Snapshot, point *journalpb.Point) string {
+	if point != nil {
+		return "the journal's point of " + TimeText(s.Time)
+	}
+	return "the backup of " + TimeText(s.Time)
+}
+
 // backupCopy is a backup in one place. Two keepers have a copy of each backup, with the same time.
 type backupCopy struct {
 	restic.Snapshot
@@ -206,7 +215,7 @@ func (j *openJob) fetch(ctx context.Context) (*dockervolume.Toolbox, restic.Snap
 
 // fetchCopy restores one copy of a backup into the scratch directory of a toolbox.
 func (j *openJob) fetchCopy(ctx context.Context, toolbox *dockervolume.Toolbox, from backupCopy) error {
-	return j.readCopy(ctx, toolbox, from, func(ctx context.Context, repo *restic.Repository) error {
+	err := j.readCopy(ctx, toolbox, from, func(ctx context.Context, repo *restic.Repository) error {
 		const copiesOnDisk = 2 // The files are copied from the scratch directory into the volume.
 		size, err := repo.Restore(ctx, from.Snapshot, dockervolume.ScratchDir, copiesOnDisk, j.startProgress("from "+from.place))
 		if err == nil {
@@ -214,6 +223,10 @@ func (j *openJob) fetchCopy(ctx context.Context, toolbox *dockervolume.Toolbox, 
 		}
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return journal{j.Job}.replay(ctx, j.volume, toolbox, j.point)
 }
 
 // readCopy calls fn with the opened repository of one copy of a backup.
@@ -256,6 +269,9 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 		list := func(ctx context.Context, repo *restic.Repository) error {
 			snapshots, err := allowedSnapshots(ctx, repo, j.work.GetBackupId())
 			for _, s := range snapshots {
+				if j.point != nil {
+					s.Time = j.point.GetTakenAt().AsTime()
+				}
 				all = append(all, backupCopy{Snapshot: s, place: place})
 			}
 			return err

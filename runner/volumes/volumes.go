@@ -21,6 +21,7 @@ import (
 	"waypoint/api/backuppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/volumepb"
 	"waypoint/internal/bucket"
 	"waypoint/runner/job"
@@ -65,6 +66,7 @@ type openJob struct {
 	work    *volumepb.GetWorkResponse
 	backups *volumepb.Backups
 	volume  *dockervolume.Volume
+	point   *journalpb.Point // is set if the job goes on from its one backup to a point of the journal
 }
 
 // run opens the job and calls fn with it.
@@ -78,8 +80,11 @@ func (j *Job) run(ctx context.Context, fn func(*openJob, context.Context) (strin
 }
 
 // open opens the job's volume with its backups. The caller closes the volume.
-func (j *Job) open(ctx context.Context) (*openJob, error) {
-	work, err := j.api().GetWork(ctx, &volumepb.GetWorkRequest{Name: j.Spec.GetVolume()})
+func (j *Job) open(ctx context.Context) (*openJob, error) { return j.openAt(ctx, "") }
+
+// openAt is like open, with only the backup in the saved checkpoint that has an ID, unless that is empty.
+func (j *Job) openAt(ctx context.Context, checkpointID string) (*openJob, error) {
+	work, err := j.api().GetWork(ctx, &volumepb.GetWorkRequest{Name: j.Spec.GetVolume(), CheckpointId: checkpointID})
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package dockervolume
 import (
 	"context"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -98,19 +97,7 @@ func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
 		}
 		args = append([]string{"--write-files", DataDir, f.Path}, mounted...)
 	}
-	id, err := v.createHelper(context.WithoutCancel(ctx), f.Entrypoint, host, args)
-	if err != nil {
-		return err
-	}
-	var complaint strings.Builder
-	code, err := v.runHelper(ctx, id, user, &complaint)
-	switch {
-	case err != nil || code == 0:
-		return err
-	case complaint.Len() == 0:
-		return errs.New(errs.Unavailable, "the container with the files on %s was stopped (exit code %d)", v.Host, code)
-	}
-	return errs.New(errs.Conflict, "serve the files on %s: %s", v.Host, strings.TrimSpace(complaint.String()))
+	return v.demand(ctx, f.Entrypoint, host, user, args...)
 }
 
 // mountedSubpaths returns those of Files.Subpaths that running containers can write to through a bind. Such a container
