@@ -27,8 +27,9 @@ func backupStatusCommand() *cli.Command {
 	list := &listFlags{scope: backupScopeFlags(f), conn: cli.ReadFlags(f)}
 	return &cli.Command{
 		Synopsis: "Show what would come back after the loss of all machines",
-		Help: filterHelp + ` RESTORABLE TO is the age of the backup that the cluster's bucket restores, and PROVEN that of
-the last test which has restored the whole workspace. Forks and previews have no backups.
+		Help: filterHelp + ` RESTORABLE TO is the age of the data that the cluster's bucket restores from its last backup
+and its journal. PROVEN is that of the last test which has restored the whole workspace. Forks and previews have no
+backups.
 
 The exit code is 1 if there is no bucket, if a workspace cannot be restored yet, or if backups need attention.`,
 		Examples: `waypoint backup status
@@ -106,7 +107,7 @@ func showBackupStatus(out io.Writer, env *cli.Env, status *checkpointpb.StatusRe
 			mark = "+"
 		}
 		proven := output.Ago(env.Now(), w.GetStatus().GetTestedAt())
-		table.Row(mark, w.GetProject(), w.GetWorkspace(), output.Ago(env.Now(), w.GetRestorableTo()), proven)
+		table.Row(mark, w.GetProject(), w.GetWorkspace(), output.Ago(env.Now(), w.NewestData()), proven)
 		table.Below(strings.Join(w.Notes(), " "))
 	}
 	if err := output.TableOrHint(table, "No workspace has apps or data.")(out); err != nil {

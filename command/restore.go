@@ -13,9 +13,11 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/historypb"
 	"waypoint/api/projectpb"
+	"waypoint/client"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -23,8 +25,9 @@ const restoreHelp = `It brings back the whole site with its versions, files and 
 database, one volume, or one file or directory such as uploads:/2026/photo.jpg. It needs no project file, and also
 brings back what was destroyed.
 
-It takes the newest state that the site had up to -at, on the machines or in the bucket. A PostgreSQL database alone
-goes back to that very second. "waypoint backup list" shows all backups with their IDs.
+It takes the newest state that the site had up to -at: a backup, or a point of the bucket's journal, which has one for
+every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. "waypoint backup list"
+shows all backups with their IDs.
 
 The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
 returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the
@@ -151,7 +154,7 @@ func planRestore(
 	request.Project, request.Workspace = sel.Project, sel.Workspace
 	zone, offset := env.Now().Zone()
 	request.ZoneName, request.ZoneOffset = zone, int32(offset)
-	plan, err := historypb.NewHistoryServiceClient(cc).PlanRestore(ctx, request)
+	plan, err := historypb.NewHistoryServiceClient(cc).PlanRestore(ctx, request, client.Waits(backup.SearchLimit))
 	if errs.Is(err, errs.Unimplemented) {
 		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: until then, use `+
 			`"waypoint backup restore", "waypoint volume restore" or "waypoint database restore"`)

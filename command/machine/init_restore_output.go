@@ -17,6 +17,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/machine/restore"
 	"waypoint/command/output"
+	"waypoint/internal/backup"
 	"waypoint/machine/admin/setup"
 )
 
@@ -33,7 +34,11 @@ func describeRestore(plan *setup.Plan, r *bucketpb.Restore) {
 			plan.Notes = append(plan.Notes, fmt.Sprintf("%s stays down, because %s.", site.Name(), site.GetProblem()))
 			continue
 		}
-		plan.Steps = append(plan.Steps, fmt.Sprintf("restore %s from %s", site.Name(), withAge(site.GetTakenAt())))
+		step := fmt.Sprintf("restore %s from %s", site.Name(), withAge(site.GetTakenAt()))
+		if site.GetHasJournal() {
+			step += ", and its later changes from the journal"
+		}
+		plan.Steps = append(plan.Steps, step)
 		if len(site.GetLeftOut()) > 0 {
 			plan.Notes = append(plan.Notes, leftOutText(site.Name(), site.GetLeftOut()))
 		}
@@ -139,6 +144,12 @@ func (r *restoreOutput) showSites(w io.Writer) {
 		}
 		table.Row(site.Project, site.Workspace, site.State, data)
 		name := site.Project + "/" + site.Workspace
+		if site.JournalLimit != "" {
+			notes = append(notes, "The data of "+name+" ends at the last good point of its journal: "+site.JournalLimit+".")
+		}
+		if len(site.Inexact) > 0 {
+			notes = append(notes, inexactText(site))
+		}
 		if site.NewestChanges {
 			notes = append(notes, "The databases of "+name+" also have all later changes that were saved.")
 		}
@@ -160,4 +171,14 @@ func (r *restoreOutput) showSites(w io.Writer) {
 	for _, note := range notes {
 		fmt.Fprintln(w, "\n"+note)
 	}
+}
+
+// inexactText says that a site's point is not of one instant, and how to get the last one that is.
+func inexactText(site *restore.Site) string {
+	text := fmt.Sprintf("The point of %s/%s is not exact: %s.", site.Project, site.Workspace, strings.Join(site.Inexact, "; "))
+	if site.ExactAt.IsZero() {
+		return text
+	}
+	return fmt.Sprintf("%s For the last exact one, run: waypoint restore -project=%s -workspace=%s -at=%s",
+		text, site.Project, site.Workspace, backup.TimeFlag(site.ExactAt))
 }

@@ -30,7 +30,7 @@ writes the recovery file. The store's key comes from AWS_ACCESS_KEY_ID and AWS_S
 the recovery file keep it.
 
 Repeat the command to replace the store's key or the endpoint. Without an argument, it only writes the recovery file
-again. It never overwrites a file. With only -every, -min-keep, -test-every or -clear-mark, it changes just those.
+again. It never overwrites a file. With only flags for times or -clear-mark, it changes just those.
 
 With -new-key, earlier recovery files open no later backup. The cluster saves all data anew in another folder, and can
 still restore the backups so far.`
@@ -50,6 +50,9 @@ func BackupSetupCommand() *cli.Command {
 		"`time` for which backups stay, however short a \"keep\" in a project file is; at first 7d")
 	f.String(&schedule.testEvery, "test-every", "", complete.PredictSet(byWorkspaceSize),
 		"`time` between restore tests; at first "+byWorkspaceSize+", which is 7d, or 35d from 10 GiB on")
+	f.String(&schedule.journalEvery, "journal-every", "", complete.PredictSet(journalOff),
+		"`time` between the points to which a site can return between its backups, or "+journalOff+"; at first 10s")
+	f.String(&schedule.journalKeep, "journal-keep", "", complete.PredictAnything, "`time` for which those points stay; at first 2d")
 	var clearsMark bool
 	f.Bool(&clearsMark, "clear-mark", "let a cluster do all its work again although another one was restored from it")
 	conn := cli.CallFlags(f)
@@ -60,6 +63,7 @@ func BackupSetupCommand() *cli.Command {
 		Examples: `waypoint backup setup s3://acme/waypoint -region=eu-west-1
 			waypoint backup setup s3://acme/waypoint -endpoint=https://s3.example.com
 			waypoint backup setup -every=15m
+			waypoint backup setup -journal-every=1m -journal-keep=7d
 			waypoint backup setup -new-key
 			waypoint backup setup -recovery-file=second-copy.recovery`,
 		Flags: f,
@@ -100,10 +104,14 @@ func BackupSetupCommand() *cli.Command {
 	}
 }
 
-// byWorkspaceSize is the value of -test-every that lets the cluster choose.
-const byWorkspaceSize = "auto"
+const (
+	// byWorkspaceSize is the value of -test-every that lets the cluster choose.
+	byWorkspaceSize = "auto"
+	// journalOff is the value of -journal-every that switches the journal off.
+	journalOff = "off"
+)
 
-type scheduleFlags struct{ every, minKeep, testEvery string }
+type scheduleFlags struct{ every, minKeep, testEvery, journalEvery, journalKeep string }
 
 // parse returns nil if no flag is set.
 func (s scheduleFlags) parse() (*bucketpb.Schedule, error) {
@@ -122,6 +130,11 @@ func (s scheduleFlags) parse() (*bucketpb.Schedule, error) {
 	schedule := &bucketpb.Schedule{Every: parse(s.every), MinKeep: parse(s.minKeep), TestEvery: durationpb.New(0)}
 	if s.testEvery != byWorkspaceSize {
 		schedule.TestEvery = parse(s.testEvery)
+	}
+	schedule.JournalKeep = parse(s.journalKeep)
+	schedule.JournalEvery = durationpb.New(0)
+	if s.journalEvery != journalOff {
+		schedule.JournalEvery = parse(s.journalEvery)
 	}
 	if err := cmp.Or(errors.Join(failures...), backup.CheckSchedule(schedule)); err != nil {
 		return nil, cli.Usagef("%v", err)

@@ -24,9 +24,11 @@ type BackupResult struct {
 	NewKey       bool   `json:"newKey,omitempty"`
 	MarkCleared  bool   `json:"markCleared,omitempty"`
 	EarlierFile  string `json:"earlierFile,omitempty"` // the new name of the file that had this path
-	Every        string `json:"every,omitempty"`       // like the next two, it is empty unless the command has set one of them
+	Every        string `json:"every,omitempty"`       // like the next four, it is empty unless the command has set one of them
 	MinKeep      string `json:"minKeep,omitempty"`
 	TestEvery    string `json:"testEvery,omitempty"`
+	JournalEvery string `json:"journalEvery,omitempty"`
+	JournalKeep  string `json:"journalKeep,omitempty"`
 }
 
 func (r *BackupResult) clearMark(ctx context.Context, cc grpc.ClientConnInterface) error {
@@ -41,7 +43,7 @@ func (r *BackupResult) clearMark(ctx context.Context, cc grpc.ClientConnInterfac
 func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterface, schedule *bucketpb.Schedule) error {
 	answer, err := bucketpb.NewBucketServiceClient(cc).SetSchedule(ctx, schedule)
 	if errs.Is(err, errs.Unimplemented) {
-		return errs.New(errs.Unimplemented, "-every, -min-keep and -test-every need release 0.5 on all servers: upgrade them first")
+		return errs.New(errs.Unimplemented, "the flags for times need release 0.5 on all servers: upgrade them first")
 	}
 	if err != nil {
 		return fmt.Errorf("set the schedule of backups: %w", err)
@@ -49,6 +51,11 @@ func (r *BackupResult) setSchedule(ctx context.Context, cc grpc.ClientConnInterf
 	r.Location = answer.GetSettings().Location()
 	r.Every = amount.Span(backup.Every(answer.GetSettings()))
 	r.MinKeep = amount.Span(backup.MinKeep(answer.GetSettings()))
+	r.JournalKeep = amount.Span(backup.JournalKeep(answer.GetSettings()))
+	r.JournalEvery = journalOff
+	if every := backup.JournalEvery(answer.GetSettings()); every > 0 {
+		r.JournalEvery = amount.Span(every)
+	}
 	r.TestEvery = byWorkspaceSize
 	if every := answer.GetSettings().GetSchedule().GetTestEvery().AsDuration(); every > 0 {
 		r.TestEvery = amount.Span(every)
@@ -74,6 +81,11 @@ func (r *BackupResult) Show(w io.Writer) {
 	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
 	if r.Every != "" {
 		fmt.Fprintf(w, "Each workspace gets one every %s. No project file lets these expire within %s.\n", r.Every, r.MinKeep)
+	}
+	if r.JournalEvery == journalOff {
+		fmt.Fprintln(w, "The journal is off, so the loss of all machines costs the writes since the last backup.")
+	} else if r.JournalEvery != "" {
+		fmt.Fprintf(w, "The journal gets their changes every %s, and keeps them for %s.\n", r.JournalEvery, r.JournalKeep)
 	}
 	if r.TestEvery != "" && r.TestEvery != byWorkspaceSize {
 		fmt.Fprintf(w, "A restore is tested every %s.\n", r.TestEvery)

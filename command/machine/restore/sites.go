@@ -12,10 +12,13 @@ import (
 
 	"waypoint/api/bucketpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/client"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 	"waypoint/internal/pace"
 	"waypoint/internal/task"
@@ -40,11 +43,17 @@ type Site struct {
 	Project   string `json:"project"`
 	Workspace string `json:"workspace"`
 	State     string `json:"state"`
-	// DataAt is the time of the checkpoint. With NewestChanges, the databases also have all later changes in the bucket.
+	// DataAt is the time of the checkpoint, or of the journal's point. With NewestChanges, the databases also have all
+	// later changes in the bucket.
 	DataAt        time.Time `json:"dataAt,omitzero"`
 	NewestChanges bool      `json:"newestChanges"`
 	// ForLaterRows is the command that gives the databases those changes, if they lack them.
 	ForLaterRows string `json:"forLaterRows,omitempty"`
+	// Inexact says why the data of a point is not all of one instant, and ExactAt when it last was.
+	Inexact []string  `json:"inexact,omitempty"`
+	ExactAt time.Time `json:"exactAt,omitzero"`
+	// JournalLimit says why the data is older than the journal's end, as after a missing or damaged object.
+	JournalLimit string `json:"journalLimit,omitempty"`
 	// Problem says why the site is not restored, and what to do.
 	Problem string   `json:"problem,omitempty"`
 	LeftOut []string `json:"leftOut,omitempty"`
@@ -105,7 +114,7 @@ func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *
 		return err
 	}
 	if progress.IsUnfinished() && c.Options.whyNot(site) == "" {
-		if outcome.JobID, err = c.ensureJob(ctx, site, progress); err != nil {
+		if outcome.JobID, err = c.ensureJob(ctx, site, progress, outcome); err != nil {
 			return err
 		}
 		if err := c.awaitJob(ctx, site, outcome.JobID); err != nil {
@@ -123,7 +132,15 @@ func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *
 		return nil
 	}
 	outcome.State = Restored
-	if progress.GetCheckpointId() == site.GetCheckpointId() { // Otherwise the user has chosen another one since.
+	if point := progress.GetPoint(); point != nil {
+		outcome.DataAt = point.GetTakenAt().AsTime()
+		outcome.NewestChanges = site.GetHasDatabases() && progress.GetNewest()
+		outcome.Inexact = point.GetInexact()
+		if site.GetHasDatabases() && !progress.GetNewest() && outcome.JournalLimit != "" {
+			outcome.ForLaterRows = fmt.Sprintf("waypoint restore -project=%s -workspace=%s -newest -at=%s",
+				site.GetProject(), site.GetWorkspace(), backup.TimeFlag(outcome.DataAt))
+		}
+	} else if progress.GetCheckpointId() == site.GetCheckpointId() { // Otherwise the user has chosen another one since.
 		outcome.DataAt = site.GetTakenAt().AsTime()
 		outcome.NewestChanges = site.GetHasDatabases() && progress.GetNewest()
 		if site.GetHasDatabases() && !progress.GetNewest() {
@@ -159,7 +176,7 @@ func (c Cluster) progressOf(ctx context.Context, site *bucketpb.Site) (*projectp
 }
 
 // ensureJob returns the ID of the job that restores a site. It submits one unless an earlier one is still at work.
-func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *projectpb.Restore) (string, error) {
+func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *projectpb.Restore, outcome *Site) (string, error) {
 	jobs := jobpb.NewJobServiceClient(c.Conn)
 	work := &jobpb.CheckpointWork{Id: site.GetCheckpointId(), Newest: c.Options.Newest}
 	if id := progress.GetJobId(); id != "" {
@@ -167,7 +184,12 @@ func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *p
 		if err == nil && reply.GetJob().GetEndedAt() == nil {
 			return id, nil
 		}
-		work.Id = cmp.Or(progress.GetCheckpointId(), work.GetId())
+	}
+	if progress.GetCheckpointId() != "" { // The job goes on with the restore that an earlier one has begun.
+		work.Id = progress.GetCheckpointId()
+		work.Point = progress.GetPoint()
+	} else if err := c.addLastPoint(ctx, site, work, outcome); err != nil {
+		return "", err
 	}
 	reply, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: &jobpb.Spec{
 		Operation:  jobpb.Operation_OPERATION_WORKSPACE_RESTORE,
@@ -179,6 +201,36 @@ func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *p
 		return "", fmt.Errorf("submit a job: %w", err)
 	}
 	return reply.GetJob().GetId(), nil
+}
+
+// addLastPoint lets a job restore the last point of a site's journal, if that is newer than the site's backup. A site
+// without files needs none, because its databases get all of their archives.
+func (c Cluster) addLastPoint(ctx context.Context, site *bucketpb.Site, work *jobpb.CheckpointWork, outcome *Site) error {
+	if !site.GetHasVolumes() {
+		return nil
+	}
+	request := &journalpb.FindRequest{Project: site.GetProject(), Workspace: site.GetWorkspace()}
+	if c.Options.Manifest != "" { // The user has chosen a time.
+		settings, err := c.Settings(ctx)
+		if err != nil {
+			return err
+		}
+		request.Until = settings.GetRestore().GetStateAt()
+	}
+	found, err := journalpb.NewJournalServiceClient(c.Conn).Find(ctx, request, client.Waits(backup.SearchLimit))
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
+		return fmt.Errorf(`%w; for the last backup without it, run "waypoint restore -project=%s -workspace=%s %s"`,
+			err, site.GetProject(), site.GetWorkspace(), site.GetCheckpointId())
+	}
+	outcome.JournalLimit = cmp.Or(found.GetFault(), found.GetLimit())
+	if found.GetPoint().GetTakenAt().AsTime().After(site.GetTakenAt().AsTime()) {
+		work.Id = found.GetCheckpointId()
+		work.Point = found.GetPoint()
+		if found.GetExactAt() != nil {
+			outcome.ExactAt = found.GetExactAt().AsTime()
+		}
+	}
+	return nil
 }
 
 // awaitJob reports the stages of a job until it has ended.
