@@ -262,6 +262,10 @@ bench-update: setup-bench prepare-hosts build
 bench-volume-pauses: prepare-hosts
 	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars
 
+.PHONY: bench-restore
+bench-restore: prepare-hosts
+	go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='CostsSeconds$$|^TestCostOfTheJournal$$|^TestACheckpointHas' ./test/hosts -bars
+
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors
 bench-neighbors: prepare-hosts

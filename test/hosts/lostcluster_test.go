@@ -170,11 +170,21 @@ func (c *lostCluster) backUpUnderWrites(l *Lab) {
 	}
 }
 
-// loseEverything leaves the laptop only its key for ssh, and boots the machines d, e and f.
+// loseEverything destroys the machines, and boots the machines d, e and f.
 func loseEverything(l *Lab) {
-	l.PowerOff("a", "b", "c")
+	loseMachines(l)
+	addWithoutImages(l, "d", "e", "f")
+}
+
+// loseMachines destroys all machines, and leaves the laptop only its key for ssh.
+func loseMachines(l *Lab) {
+	var names []string
 	for _, m := range l.Machines {
-		must.NoError(l.t, os.Remove(filepath.Join(l.dir, m.Name+".disk")))
+		names = append(names, m.Name)
+	}
+	l.PowerOff(names...)
+	for _, name := range names {
+		must.NoError(l.t, os.Remove(filepath.Join(l.dir, name+".disk")))
 	}
 	entries, err := os.ReadDir(l.Home())
 	for _, entry := range entries {
@@ -183,7 +193,6 @@ func loseEverything(l *Lab) {
 		}
 	}
 	must.NoError(l.t, errors.Join(err, os.Mkdir(filepath.Join(l.Home(), "guestbook"), 0o755)))
-	addWithoutImages(l, "d", "e", "f")
 }
 
 // addWithoutImages boots machines whose engines are empty. The lab has no registry.
