@@ -24,8 +24,8 @@ const (
 	stepLimit = 10 * time.Minute
 	// minRetry is the first pause after a failure.
 	minRetry = 500 * time.Millisecond
-	// earlyShare is the part of the interval by which entries come early: one in so many. That leaves time for the
-	// snapshots, so the data of the last entry before any moment is at most one interval older.
+	// earlyShare is the part of the interval by which entries come early, besides the time that the last one took to read:
+	// one in so many. So the data of the last entry before any moment is at most one interval older.
 	earlyShare = 20
 	// maxSegment is the size from which a new base is wanted, because each restore downloads its segment twice.
 	maxSegment = 1 << 30
@@ -51,7 +51,8 @@ type follower struct {
 	// cut says why no entry can follow the head, or is nil.
 	cut          error
 	segmentBytes uint64
-	skippedID    string // a checkpoint that cannot become a base
+	skippedID    string        // a checkpoint that cannot become a base
+	reading      time.Duration // how long the positions and rounds of the last entry took
 	databases    positions
 }
 
@@ -86,7 +87,7 @@ func (f *follower) run(ctx context.Context) {
 			continue
 		}
 		base := f.nextBase(tx)
-		due := clock.Later(retryAt, lastBegan.Add(every-every/earlyShare))
+		due := clock.Later(retryAt, lastBegan.Add(every-min(every/earlyShare+f.reading, every/2)))
 		switch {
 		case base != nil && base.checkpoint.GetId() == failedID:
 			due = retryAt
@@ -173,6 +174,7 @@ func (f *follower) raiseGeneration() {
 
 // appendPresent writes an entry with the present data, unless nothing has changed.
 func (f *follower) appendPresent(ctx context.Context) error {
+	began := time.Now()
 	tx := f.task.cfg.Store.Read()
 	f.databases.read(ctx, tx, f.ref)
 	volumes := state.JournaledVolumes(tx, f.ref)
@@ -191,6 +193,7 @@ func (f *follower) appendPresent(ctx context.Context) error {
 	}
 	defer rounds.close()
 	e.Name.Millis = journal.Millis(f.task.cfg.Now())
+	f.reading = time.Since(began)
 	now := f.task.cfg.Store.Read()
 	if state.JournalPause(now, f.ref) != "" || !maps.Equal(servingDeployments(now, f.ref), e.GetDeployments()) {
 		return pause("the workspace is being updated")
