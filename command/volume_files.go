@@ -36,7 +36,7 @@ type filesFlags struct {
 
 func (opts *filesFlags) addAt(f *cli.Flags) {
 	f.String(&opts.at, "at", "", complete.PredictAnything,
-		"read the last backup until this `time`, such as "+`"10:30", "yesterday", "yesterday 18:00", "2026-03-01" or "15m" ago`)
+		"read the backups as of this `time`, such as "+`"10:30", "yesterday", "yesterday 18:00", "2026-03-01" or "15m" ago`)
 }
 
 // options returns the options for a path in a volume of the selected workspace.
