@@ -17,6 +17,8 @@ type applier struct {
 	options Options
 	// topACL is the default ACL that the top directory gets at the end, or nil.
 	topACL []byte
+	// topTimes are the times that it gets then. Files pass through it, and a stream does not always make up for that.
+	topTimes []unix.Timespec
 
 	// file is the file of the last write, or nil. It has the path filePath.
 	file     *os.File
@@ -47,9 +49,9 @@ func (a *applier) close() error {
 func (a *applier) apply(c Command) error {
 	switch c.Kind {
 	case CmdSubvolume, CmdSnapshot:
-		return a.top.at("", a.suspendTopACL)
+		return a.top.at("", a.begin)
 	case CmdEnd:
-		return a.top.at("", a.restoreTopACL)
+		return a.top.at("", a.end)
 	case CmdWrite, CmdClone, CmdFallocate, CmdTruncate:
 		return a.changeContent(c)
 	case CmdRename, CmdUnlink:
@@ -108,7 +110,7 @@ func (a *applier) changeMetadata(e entry, c Command) error {
 	case CmdChmod:
 		return a.unlessSocket("chmod", e.chmod(uint32(c.Number(AttrMode))&^unix.S_IFMT))
 	case CmdTimes:
-		return a.unlessSocket("set times", setTimes(e, c.Get(AttrAccessTime), c.Get(AttrModifyTime)))
+		return a.unlessSocket("set times", a.setTimes(e, c))
 	case CmdSetXattr:
 		return a.unlessSocket("setxattr", setXattr(e.path(), c.Text(AttrXattrName), c.Get(AttrXattrData)))
 	}
@@ -136,9 +138,9 @@ func (a *applier) unlessSocket(call string, err error) error {
 	return os.NewSyscallError(call, err)
 }
 
-func setTimes(e entry, accessed, modified []byte) error {
+func (a *applier) setTimes(e entry, c Command) error {
 	var times []unix.Timespec
-	for _, value := range [][]byte{accessed, modified} {
+	for _, value := range [][]byte{c.Get(AttrAccessTime), c.Get(AttrModifyTime)} {
 		seconds, nanoseconds := binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint32(value[8:])
 		converted, err := unix.TimeToTimespec(time.Unix(int64(seconds), int64(nanoseconds)))
 		if err != nil {
@@ -146,10 +148,19 @@ func setTimes(e entry, accessed, modified []byte) error {
 		}
 		times = append(times, converted)
 	}
+	if c.Text(AttrPath) == "" {
+		a.topTimes = times
+	}
 	return unix.UtimesNanoAt(e.dir, e.name, times, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func (a *applier) suspendTopACL(top entry) error {
+// begin notes the times and the default ACL of the top directory, and removes that ACL.
+func (a *applier) begin(top entry) error {
+	var stat unix.Stat_t
+	if err := unix.Fstat(top.dir, &stat); err != nil {
+		return os.NewSyscallError("stat", err)
+	}
+	a.topTimes = []unix.Timespec{stat.Atim, stat.Mtim}
 	size, err := unix.Lgetxattr(top.path(), DefaultACLXattr, nil)
 	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
 		return nil
@@ -164,7 +175,10 @@ func (a *applier) suspendTopACL(top entry) error {
 	return os.NewSyscallError("removexattr", unix.Lremovexattr(top.path(), DefaultACLXattr))
 }
 
-func (a *applier) restoreTopACL(top entry) error {
+func (a *applier) end(top entry) error {
+	if err := unix.UtimesNanoAt(top.dir, top.name, a.topTimes, 0); err != nil {
+		return os.NewSyscallError("set times", err)
+	}
 	if a.topACL == nil {
 		return nil
 	}
