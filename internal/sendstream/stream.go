@@ -23,6 +23,8 @@ const (
 	commandHeaderSize   = 10
 	attributeHeaderSize = 4
 	maxCommandSize      = 64 << 10
+	// firstBufferSize is small, because most streams are, and a busy machine has hundreds of them each second.
+	firstBufferSize = 8 << 10
 )
 
 // MaxData is how many bytes a command that writes can have. It leaves room for the path.
@@ -165,7 +167,7 @@ func errDamaged(why string) error { return errs.New(errs.Invalid, "the stream is
 // with errs.Invalid if the stream is damaged, and with io.ErrUnexpectedEOF if it is cut off.
 func Read(r io.Reader, visit func(Command) error) error {
 	r = bufio.NewReader(r)
-	buffer := make([]byte, maxCommandSize)
+	buffer := make([]byte, firstBufferSize)
 	if err := readFull(r, buffer[:len(streamHeader)]); err != nil {
 		return err
 	}
@@ -173,7 +175,7 @@ func Read(r io.Reader, visit func(Command) error) error {
 		return errDamaged("it has an unknown format")
 	}
 	for {
-		c, err := readCommand(r, buffer)
+		c, err := readCommand(r, &buffer)
 		if err != nil {
 			return err
 		}
@@ -194,8 +196,9 @@ func readFull(r io.Reader, buffer []byte) error {
 	return nil
 }
 
-func readCommand(r io.Reader, buffer []byte) (Command, error) {
-	header := buffer[:commandHeaderSize]
+// readCommand reads a command into a buffer, which it enlarges if it must.
+func readCommand(r io.Reader, buffer *[]byte) (Command, error) {
+	header := (*buffer)[:commandHeaderSize]
 	if err := readFull(r, header); err != nil {
 		return Command{}, err
 	}
@@ -203,13 +206,14 @@ func readCommand(r io.Reader, buffer []byte) (Command, error) {
 	if size > maxCommandSize-commandHeaderSize {
 		return Command{}, errDamaged("a command is too long")
 	}
-	rest := buffer[commandHeaderSize:][:size]
+	*buffer = slices.Grow(header, int(size))[:commandHeaderSize+size]
+	header, rest := (*buffer)[:commandHeaderSize], (*buffer)[commandHeaderSize:]
 	if err := readFull(r, rest); err != nil {
 		return Command{}, err
 	}
 	sum := binary.LittleEndian.Uint32(header[6:])
 	clear(header[6:])
-	if sum != checksum(buffer[:commandHeaderSize+size]) {
+	if sum != checksum(*buffer) {
 		return Command{}, errDamaged("a checksum is wrong")
 	}
 	c := Command{Kind: binary.LittleEndian.Uint16(header[4:])}
@@ -236,7 +240,7 @@ type Writer struct {
 
 // NewWriter begins a stream.
 func NewWriter(w io.Writer) *Writer {
-	buffered := bufio.NewWriterSize(w, 2*maxCommandSize)
+	buffered := bufio.NewWriterSize(w, firstBufferSize)
 	_, _ = buffered.WriteString(streamHeader) // it fits into the buffer
 	return &Writer{w: buffered}
 }

@@ -152,7 +152,9 @@ func (a *amender) fillExtent(ctx context.Context, c sendstream.Command, file *os
 		if data >= end {
 			break
 		}
-		piece := a.buffer[:min(end-data, sendstream.MaxData)]
+		length := int(min(end-data, sendstream.MaxData))
+		a.buffer = slices.Grow(a.buffer[:0], length)
+		piece := a.buffer[:length]
 		if err := a.files.readAt(file, lastPath, piece, data); err != nil {
 			return err
 		}

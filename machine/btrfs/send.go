@@ -52,7 +52,7 @@ func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bo
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
 	}
 	out := &amender{
-		root: root, own: snapshot.kernelIdentity(), files: salvager{v, snapshot.subvolume}, buffer: make([]byte, sendstream.MaxData),
+		root: root, own: snapshot.kernelIdentity(), files: salvager{v, snapshot.subvolume},
 		identities: identities{}, withoutClones: withoutClones, out: &holeWriter{stream: sendstream.NewWriter(w)},
 	}
 	out.identities.add(snapshot)

@@ -1,8 +1,6 @@
 package copies
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -101,14 +99,13 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 			Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto(), Batch: t.batch,
 		},
 	}
-	buffer := bufio.NewWriterSize(pieces, pieceSize)
 	send := files.Send
 	if t.withoutClones {
 		send = files.SendWithoutClones
 	}
-	err = send(ctx, t.round.name(), t.parent.name(), buffer)
+	err = send(ctx, t.round.name(), t.parent.name(), pieces)
 	if err == nil {
-		err = buffer.Flush()
+		err = pieces.flush()
 	}
 	if err != nil && !pieces.isRefused {
 		return nil, fmt.Errorf("read the round: %w", err)
@@ -129,23 +126,42 @@ type pieceWriter struct {
 	stream    linkpb.LinkService_ReceiveClient
 	header    *linkpb.Header
 	onPiece   func(bytes int)
-	isRefused bool // the stream has ended, and its answer says why
+	piece     []byte // what has not been sent yet
+	isRefused bool   // the stream has ended, and its answer says why
 }
 
 func (w *pieceWriter) Write(data []byte) (int, error) {
-	for sent := 0; sent < len(data); sent += pieceSize {
-		// gRPC may read a message after Send has returned.
-		piece := bytes.Clone(data[sent:min(sent+pieceSize, len(data))])
-		if err := w.stream.Send(&linkpb.Piece{Header: w.header, Data: piece}); err != nil {
-			w.isRefused = errors.Is(err, io.EOF)
-			return sent, err
+	for taken := 0; taken < len(data); {
+		part := data[taken:min(taken+pieceSize-len(w.piece), len(data))]
+		w.piece = append(w.piece, part...)
+		taken += len(part)
+		if len(w.piece) < pieceSize {
+			break
 		}
-		w.header = nil
-		if w.onPiece != nil {
-			w.onPiece(len(piece))
+		if err := w.flush(); err != nil {
+			return taken, err
 		}
+		w.piece = make([]byte, 0, pieceSize) // Only a large round is worth so large a buffer.
 	}
 	return len(data), nil
+}
+
+// flush sends what has been written. It gives up the buffer, because gRPC may read a message after Send has returned.
+func (w *pieceWriter) flush() error {
+	piece := w.piece
+	w.piece = nil
+	if len(piece) == 0 {
+		return nil
+	}
+	if err := w.stream.Send(&linkpb.Piece{Header: w.header, Data: piece}); err != nil {
+		w.isRefused = errors.Is(err, io.EOF)
+		return err
+	}
+	w.header = nil
+	if w.onPiece != nil {
+		w.onPiece(len(piece))
+	}
+	return nil
 }
 
 // copyPieces writes the data of a stream to w, beginning with a piece that was received already.
