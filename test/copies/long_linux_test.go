@@ -281,6 +281,7 @@ func TestVolumesInTheOperatorsDirectories(t *testing.T) {
 	c.do(func(handover.World) { c.volume.Removed = true })
 	c.await("the end of the volume", func(v *copiespb.Volume) bool { return len(v.GetHolders()) == 0 })
 	for i, m := range c.machines {
+		m.off() // The log stays as long as the store is open.
 		wantFiles(t, filepath.Join(m.config.Store.Dir, "volumes"), "site")
 		wantFiles(t, filepath.Dir(own[i]), "HEAD")
 	}

@@ -178,7 +178,8 @@ func (l *Log) Release(entries ...*Entry) {
 	}
 }
 
-// Close removes the segments whose entries have all been released. No other call may be under way.
+// Close removes the segments whose entries have all been released, and the directory with the last one. No other call
+// may be under way.
 func (l *Log) Close() (err error) {
 	for _, s := range l.segments {
 		err = errors.Join(err, s.file.Close())
@@ -187,6 +188,7 @@ func (l *Log) Close() (err error) {
 		}
 	}
 	l.segments = nil
+	_ = os.Remove(l.dir) // This fails unless the directory is empty.
 	return err
 }
 
