@@ -43,7 +43,7 @@ $db->query('CREATE TABLE IF NOT EXISTS notes (id INT AUTO_INCREMENT PRIMARY KEY,
 echo implode("\n", array_column($db->query('SELECT name FROM notes')->fetch_all(), 0));
 `
 
-// TestCostOfARowOfMariaDB compares what three machines write to their stores for a confirmed row with release 0.4. Each
+// TestCostOfARowOfMariaDB compares what three machines write to their disks for a confirmed row with release 0.4. Each
 // release gets a lab of its own, in which it makes the stores.
 func TestCostOfARowOfMariaDB(t *testing.T) {
 	var released, ours float64
@@ -93,10 +93,11 @@ func costOfARow(l *Lab) float64 {
 	return cost
 }
 
-// writtenKiB returns what the devices of all stores have got.
+// writtenKiB returns what the disks of all machines have got. Each has a store and its log, besides Docker's data.
 func writtenKiB(l *Lab) (kib float64) {
+	const sectors = `awk '{ print $7 }' /sys/block/$(basename $(findmnt --nofsroot -no SOURCE /var/lib/docker))/stat`
 	for _, m := range l.Machines {
-		kib += measure(l.t, m, writtenSectors, `(\d+)`) / 2
+		kib += measure(l.t, m, sectors, `(\d+)`) / 2
 	}
 	return kib
 }
