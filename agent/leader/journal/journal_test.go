@@ -19,6 +19,9 @@ import (
 
 	"waypoint/api/bucketpb"
 	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
+	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 	"waypoint/internal/bucket/journal"
@@ -261,4 +264,37 @@ func TestTheTaskWaitsDuringAnUpdateAndStopsWhenSwitchedOff(t *testing.T) {
 	await("another entry", has("ab"))
 	s.setEvery(0)
 	await("no journal", func() bool { return len(running.Progress()) == 0 })
+}
+
+func TestAJobReadsOnlyTheJournalOfItsOwnWorkspace(t *testing.T) {
+	s := startedShop(t)
+	_, token := s.Job(&jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_VOLUME_FILES, Project: "shop", Workspace: "default", Volume: "data",
+		BackupAt: timestamppb.New(s.now), Files: &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_READ},
+	})
+	api := journalpb.NewJournalServiceClient(s.Serve(s.searches()).Dial(token))
+	read := func(point *journalpb.Point) (text string, err error) {
+		stream, err := api.Read(t.Context(), &journalpb.ReadRequest{Point: point})
+		for answer := new(journalpb.ReadResponse); err == nil && !answer.GetVerified(); text += string(answer.GetData()) {
+			answer, err = stream.Recv()
+		}
+		return text, err
+	}
+	found, err := api.FindForJob(t.Context(), &journalpb.FindForJobRequest{})
+	must.NoError(t, err)
+	if text, err := read(found.GetPoint()); text != "b" || err != nil {
+		t.Errorf("the job reads %q: %v", text, err)
+	}
+	foreign := proto.CloneOf(s.Store.Read().Checkpoint(found.GetPoint().GetBaseId()))
+	foreign.Id = "FOREIGN"
+	foreign.Workspace = "staging"
+	rpctest.Put(s.Fixture, foreign)
+	for _, point := range []*journalpb.Point{
+		{BaseId: foreign.GetId(), Entry: found.GetPoint().GetEntry()},
+		{BaseId: found.GetPoint().GetBaseId(), Entry: "../staging/" + found.GetPoint().GetEntry()},
+		nil,
+	} {
+		_, err := read(point)
+		rpctest.WantError(t, err, errs.PermissionDenied, "does not restore that point")
+	}
 }
