@@ -57,13 +57,13 @@ func TestARestoreKeepsTheJournalOfItsPoint(t *testing.T) {
 	}
 	m.ok(m.lead(m.baseIn("base")))
 	spec.Checkpoint.Point.BaseId = "base"
-	job := m.startAlone("j", spec)
+	m.startAlone("j", spec)
 	expire := &commandpb.JournalBase{CheckpointId: "base"}
 	m.refused(errs.Conflict, m.lead(expire))
 	m.failJob("j")
 	m.refused(errs.Conflict, m.lead(expire))
 
-	job = m.startAlone("again", restoreInto("default"))
+	job := m.startAlone("again", restoreInto("default"))
 	if r := m.store.Read().WorkspaceRestore("shop", "default"); r.GetPoint().GetEntry() != "e" {
 		t.Errorf("the repeated restore is %v", r)
 	}

@@ -33,9 +33,9 @@ func (p sitePlanner) planSite() error {
 	if err != nil {
 		return err
 	}
-	e = pointPlanner{p.planner}.orPoint(e, "")
+	e = pointPlanner(p).orPoint(e, "")
 	if isUnspecific {
-		e = pointPlanner{p.planner}.resumedPoint(e, unfinished.GetPoint())
+		e = pointPlanner(p).resumedPoint(e, unfinished.GetPoint())
 	}
 	c := e.whole
 	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil
@@ -51,7 +51,7 @@ func (p sitePlanner) planSite() error {
 	}
 	p.say("Workspace %s of project %s returns to %s.", p.Workspace, p.Project, source)
 	p.sayNotes()
-	pointPlanner{p.planner}.sayExactness(e)
+	pointPlanner(p).sayExactness(e)
 	p.plan.Done = fmt.Sprintf("Workspace %s is as it was at %s.", p.Workspace, p.timeText(e.time()))
 	r := Compare(p.tx, c, p.present, p.now)
 	reason := ""
@@ -224,7 +224,7 @@ func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source strin
 	}
 	p.say("The new workspace %s gets the apps and the data of %s. Workspace %s stays as it is.", name, source, p.Workspace)
 	p.sayNotes()
-	pointPlanner{p.planner}.sayExactness(e)
+	pointPlanner(p).sayExactness(e)
 	p.plan.Done = fmt.Sprintf(`Workspace %s is a copy of %s as it was at %s. Remove it with "waypoint workspace destroy %[1]s".`,
 		name, p.Workspace, p.timeText(e.time()))
 	if c == e.saved {

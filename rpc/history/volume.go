@@ -35,7 +35,7 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 		return volumeSource{}, err
 	}
 	if present := p.present.Volume(name); present == nil || present.GetId() != "" { // No job replays into a plain volume.
-		e = pointPlanner{p.planner}.orPoint(e, name)
+		e = pointPlanner(p).orPoint(e, name)
 	}
 	isNamed := p.req.GetId() != "" || (e != nil && precedes(e, p.req.GetBefore()))
 	if at, isExact := p.blockBackup(name); !isNamed && at != nil && (e == nil || at.AsTime().After(e.time())) {
@@ -194,7 +194,7 @@ func (p volumePlanner) planFiles(volume, given string) error {
 	if err := checkReadable(record, source); err != nil {
 		return err
 	}
-	defer pointPlanner{p.planner}.sayFetchesAll(source.entry, volume)
+	defer pointPlanner(p).sayFetchesAll(source.entry, volume)
 	target := volume + ":" + path.Join("/", name)
 	if as := p.req.GetAs(); as != "" {
 		if strings.Contains(as, "/") || as == "." || as == ".." {

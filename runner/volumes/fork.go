@@ -173,10 +173,10 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 	if at < 0 {
 		return "", errs.New(errs.Conflict, "volume %s has changed meanwhile: try again", j.Spec.GetVolume())
 	}
-	s := journal{j.Job}.withPoint(ctx, sources[at])
+	s := journal(j).withPoint(ctx, sources[at])
 	switch {
 	case s.TriesBackups:
-		open, err := journal{j.Job}.openSource(ctx, s)
+		open, err := journal(j).openSource(ctx, s)
 		if err != nil {
 			return "", err
 		}
