@@ -103,6 +103,8 @@ type lack string
 
 func (l lack) Error() string { return string(l) }
 
+func isLack(err error) bool { return errors.As(err, new(lack)) }
+
 func lackf(format string, args ...any) error { return lack(fmt.Sprintf(format, args...)) }
 
 func (k *Checker) checkRepository(ctx context.Context, r repository, parts []part) error {
@@ -121,7 +123,7 @@ func (k *Checker) checkRepository(ctx context.Context, r repository, parts []par
 	}
 	for _, p := range parts {
 		err := check(p)
-		if missing, isLack := errors.AsType[lack](err); isLack {
+		if missing, ok := errors.AsType[lack](err); ok {
 			p.missing.Objects = string(missing)
 		} else if err != nil {
 			return err

@@ -153,23 +153,58 @@ func TestAnIndexIsDownloadedOnceAndARefusalIsNoFinding(t *testing.T) {
 	}
 }
 
+// putSegment adds a segment of WAL to a repository.
+func (f *fixture) putSegment(place bucketpb.Place, name string) {
+	object := name + "-" + strings.Repeat("a", 40) + ".zst"
+	f.put(path.Join(f.settings.GetStore().GetPath(), place.Path(), archiveDir, "15-1", name[:16], object), []byte("WAL"))
+}
+
+func (f *fixture) placeOfDatabase() bucketpb.Place {
+	place, _ := f.settings.PlaceOf(f.saved.GetDatabases()[0].GetRepository().GetStore())
+	return place
+}
+
 func TestEachSegmentUpToThePositionIsNeeded(t *testing.T) {
+	f := newFixture(t)
+	place := f.placeOfDatabase()
+	var boundary lsn // The names carry over at each 4 GiB. Each run has folders of its own.
 	rapid.Check(t, func(r *rapid.T) {
-		size := rapid.SampledFrom([]lsn{4 << 20, 16 << 20}).Draw(r, "size")
-		first := 1<<32 - lsn(rapid.IntRange(1, 6).Draw(r, "first"))*size // The names carry over at 4 GiB.
+		boundary += 2 << 32
+		size := rapid.SampledFrom([]lsn{1 << 20, 4 << 20, 16 << 20}).Draw(r, "size")
+		first := boundary - lsn(rapid.IntRange(1, 6).Draw(r, "first"))*size
 		needed := rapid.IntRange(1, 8).Draw(r, "needed")
 		lost := rapid.IntRange(0, 9).Draw(r, "lost")
 		base := baseBackup{FirstSegment: "00000002" + first.segment(size), Start: first + 40}
-		p := &pgRepository{timelines: map[string][]uint64{}}
 		for i := range 10 {
 			timeline := map[bool]string{false: "00000002", true: "00000001"}[i == lost]
-			p.add("archive/db/17-1/x/"+timeline+(first+lsn(i)*size).segment(size)+"-"+strings.Repeat("a", 40)+".zst", 1)
+			f.putSegment(place, timeline+(first+lsn(i)*size).segment(size))
 		}
-		err := p.checkWAL(base, first+lsn(needed-1)*size+100, 2)
-		if (err != nil) != (lost < needed) {
+		wal, err := openWAL(t.Context(), repository{f.client, place})
+		if err == nil {
+			err = wal.check(t.Context(), base, first+lsn(needed-1)*size+100, 2)
+		}
+		if isLack(err) != (lost < needed) || (err == nil) != (lost >= needed) {
 			r.Fatalf("got %v", err)
 		}
 	})
+}
+
+func TestSegmentsThatABackupDoesNotNeedAreNotListed(t *testing.T) {
+	f := newFixture(t)
+	f.missing() // Only the first check downloads the index of restic.
+	var requests atomic.Int32
+	f.store.Intercept(func(http.ResponseWriter, *http.Request) bool {
+		requests.Add(1)
+		return false
+	})
+	f.missing()
+	before := requests.Swap(0)
+	for i := range lsn(3000) {
+		f.putSegment(f.placeOfDatabase(), "00000001"+(1<<32+i<<22).segment(4<<20))
+	}
+	if got := f.missing(); got != "" || requests.Load() != before {
+		t.Errorf("with more segments, the check misses %q, and makes %d requests instead of %d", got, requests.Load(), before)
+	}
 }
 
 func TestMalformedObjectsAreRefusedQuickly(t *testing.T) {

@@ -8,10 +8,7 @@ import (
 	"crypto/cipher"
 	"crypto/sha1"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,11 +22,9 @@ import (
 const (
 	backupDir   = "backup/db/"
 	backupInfo  = backupDir + "backup.info"
-	archiveInfo = "archive/db/archive.info"
+	archiveInfo = archiveDir + "/archive.info"
 	maxInfoFile = 16 << 20 // bytes
 )
-
-var segmentObject = regexp.MustCompile(`^([0-9A-F]{8})([0-9A-F]{16})-[0-9a-f]{40}`)
 
 // baseBackup is an entry of backup.info.
 type baseBackup struct {
@@ -46,78 +41,83 @@ func (b baseBackup) timeline() uint64 {
 	return timeline
 }
 
-// lsn is a position in the WAL.
-type lsn uint64
-
-func (l *lsn) UnmarshalText(text []byte) error {
-	var high, low uint32
-	_, err := fmt.Sscanf(string(text), "%X/%X", &high, &low)
-	*l = lsn(high)<<32 | lsn(low)
-	return err
-}
-
-// segment returns the name of the segment with the position, without its timeline.
-func (l lsn) segment(size lsn) string { return fmt.Sprintf("%08X%08X", l>>32, l%(1<<32)/size) }
-
 // pgRepository is what a repository of pgBackRest has.
 type pgRepository struct {
-	backups   []baseBackup        // oldest first
-	bytes     map[string]int64    // of the objects of each backup, by its label
-	manifests map[string]bool     // by labels
-	timelines map[string][]uint64 // of the segments with each name
+	backups   []baseBackup     // oldest first
+	bytes     map[string]int64 // of the objects of each backup, by its label
+	manifests map[string]bool  // by labels
+	wal       *walArchive
 }
 
 // openPgBackRest returns the check of a single backup.
 func openPgBackRest(ctx context.Context, r repository) (func(part) error, error) {
-	// pgBackRest writes this object after those that it names, so it is read before the listing.
-	backups, infoErr := readBackupInfo(ctx, r)
-	if infoErr != nil && !errors.As(infoErr, new(lack)) {
-		return nil, infoErr
+	// pgBackRest writes this object after those that it names, so it is read before the listings.
+	backups, err := readBackupInfo(ctx, r)
+	if isLack(err) {
+		return nil, cmp.Or(checkNotEmpty(ctx, r), err)
 	}
-	objects, err := r.list(ctx, "")
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case len(objects) == 0:
-		return nil, lack("all objects")
-	case infoErr != nil:
-		return nil, infoErr
-	case objects[archiveInfo]+objects[archiveInfo+".copy"] == 0:
-		return nil, lack("the object " + archiveInfo)
 	}
-	p := &pgRepository{backups, map[string]int64{}, map[string]bool{}, map[string][]uint64{}}
+	if err := checkArchiveInfo(ctx, r); err != nil {
+		return nil, err
+	}
+	objects, err := r.list(ctx, path.Clean(backupDir))
+	if err != nil {
+		return nil, err
+	}
+	wal, err := openWAL(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	p := &pgRepository{backups: backups, bytes: map[string]int64{}, manifests: map[string]bool{}, wal: wal}
 	for name, size := range objects {
 		p.add(name, size)
 	}
-	return p.check, nil
+	return func(saved part) error { return p.check(ctx, saved) }, nil
+}
+
+func checkNotEmpty(ctx context.Context, r repository) error {
+	for _, err := range r.client.List(ctx, r.place.Path()) {
+		return err
+	}
+	return lack("all objects")
+}
+
+func checkArchiveInfo(ctx context.Context, r repository) error {
+	for _, name := range []string{archiveInfo, archiveInfo + ".copy"} {
+		content, err := r.read(ctx, name, maxInfoFile)
+		if err != nil && !errs.Is(err, errs.NotFound) {
+			return err
+		}
+		if len(content) > 0 {
+			return nil
+		}
+	}
+	return lack("the object " + archiveInfo)
 }
 
 func (p *pgRepository) add(name string, size int64) {
-	below, isOfBackup := strings.CutPrefix(name, backupDir)
-	label, file, _ := strings.Cut(below, "/")
-	segment := segmentObject.FindStringSubmatch(path.Base(name))
+	label, file, _ := strings.Cut(strings.TrimPrefix(name, backupDir), "/")
 	switch {
 	case size == 0:
-	case isOfBackup && strings.HasPrefix(file, "backup.manifest"):
+	case strings.HasPrefix(file, "backup.manifest"):
 		p.manifests[label] = true
-	case isOfBackup:
+	default:
 		p.bytes[label] += size
-	case segment != nil:
-		timeline, _ := strconv.ParseUint(segment[1], 16, 32) // The pattern allows only digits.
-		p.timelines[segment[2]] = append(p.timelines[segment[2]], timeline)
 	}
 }
 
-func (p *pgRepository) check(saved part) error {
+func (p *pgRepository) check(ctx context.Context, saved part) error {
 	var target lsn
 	hasTarget := target.UnmarshalText([]byte(saved.database.GetLsn())) == nil
 	timeline := saved.database.GetTimeline()
 	for _, b := range slices.Backward(p.backups) {
 		switch {
 		case !hasTarget:
-			return cmp.Or(p.checkBase(b), p.checkWAL(b, b.Stop-1, b.timeline()))
+			return cmp.Or(p.checkBase(b), p.wal.check(ctx, b, b.Stop-1, b.timeline()))
 		case b.Stop <= target && b.timeline() <= timeline:
-			return cmp.Or(p.checkBase(b), p.checkWAL(b, target, timeline))
+			return cmp.Or(p.checkBase(b), p.wal.check(ctx, b, target, timeline))
 		}
 	}
 	return lack("a base backup from before it")
@@ -136,38 +136,11 @@ func (p *pgRepository) checkBase(base baseBackup) error {
 	return nil
 }
 
-// checkWAL looks for the segments from the start of a backup to a position. Databases have segments of 4 MiB or, from
-// earlier releases, of 16 MiB. The name of the first segment nearly always shows which.
-func (p *pgRepository) checkWAL(base baseBackup, target lsn, timeline uint64) error {
-	var failures []error
-	for _, size := range []lsn{4 << 20, 16 << 20} {
-		if !strings.HasSuffix(base.FirstSegment, base.Start.segment(size)) {
-			continue
-		}
-		err := p.checkSegments(base, target, timeline, size)
-		if err == nil {
-			return nil
-		}
-		failures = append(failures, err)
-	}
-	return cmp.Or(append(failures, errDamaged(backupInfo))...)
-}
-
-func (p *pgRepository) checkSegments(base baseBackup, target lsn, timeline uint64, size lsn) error {
-	leadsThere := func(t uint64) bool { return t >= base.timeline() && t <= timeline }
-	for at := base.Start - base.Start%size; at <= target; at += size {
-		if !slices.ContainsFunc(p.timelines[at.segment(size)], leadsThere) {
-			return lackf("the WAL segment %08X%s", timeline, at.segment(size))
-		}
-	}
-	return nil
-}
-
 // readBackupInfo reads the list of base backups, or its copy, as pgBackRest does.
 func readBackupInfo(ctx context.Context, r repository) ([]baseBackup, error) {
 	for _, name := range []string{backupInfo, backupInfo + ".copy"} {
 		sealed, err := r.read(ctx, name, maxInfoFile)
-		if err != nil && !errs.Is(err, errs.NotFound) && !errors.As(err, new(lack)) {
+		if err != nil && !errs.Is(err, errs.NotFound) && !isLack(err) {
 			return nil, err
 		}
 		if backups, isSound := parseBackupInfo(decryptSalted(sealed, r.password())); isSound {
