@@ -26,8 +26,8 @@ database, one volume, or one file or directory such as uploads:/2026/photo.jpg. 
 brings back what was destroyed.
 
 It takes the newest state that the site had up to -at: a backup, or a point of the bucket's journal, which has one for
-every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. "waypoint backup list"
-shows all backups with their IDs.
+every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. Without -at, a site or
+a volume gets its newest backup. "waypoint backup list" shows all backups with their IDs.
 
 The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
 returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the

@@ -143,7 +143,7 @@ func describeOnlyMachine(c *machinepb.Check, isBackedUp bool) string {
 	}
 	format := "! If %s goes off, everything stops until it is back.\n"
 	if isBackedUp {
-		format = "+ If %s goes off, everything stops until it is back. If it is lost, so is what its last backups lack.\n"
+		format = "+ If %s goes off, everything stops until it is back. If it is lost, so is what has not reached the bucket.\n"
 	}
 	others := machinepb.DespiteMoreMachines(c.GetFindings())
 	return fmt.Sprintf(format, output.Escape(c.GetMachine())) + formatFindings(others)

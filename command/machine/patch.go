@@ -19,8 +19,8 @@ import (
 
 const patchHelp = `For one machine after the other, the cluster drains it, installs all updates with APT, reboots it, and
 runs the trial. It skips a machine that needs neither updates nor a reboot. It stops at the first machine that fails,
-which stays drained and comes first next time. If an app does not start on another machine, the round moves it back and
-stops. Waypoint's own package, and those that you hold or pin, stay as they are.
+which comes first next time, and stays drained unless it is the only one. If an app does not start on another machine,
+the round moves it back and stops. Waypoint's own package, and those that you hold or pin, stay as they are.
 
 The cluster goes on if the command is interrupted. Without arguments, the command follows the current round, or shows
 how the last one has ended. "waypoint machine settings -patch-window" starts a round every week.`

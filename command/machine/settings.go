@@ -45,7 +45,7 @@ Changing the number does not change the machines that the cluster has.
 -volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.
 
 For two hours from -patch-window, the cluster does what "waypoint machine patch -all" does, but only while any one
-machine can go off. A cluster of one machine is patched too, and its sites are down meanwhile.`,
+machine can go off. A cluster of one or two machines is patched too, with an outage.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5

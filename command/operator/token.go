@@ -111,7 +111,7 @@ destroys apps, reads the values, and runs commands in instances. An admin also m
 all tokens, and the configuration of all projects. A visitor only opens the apps that need a login.
 
 With -workspace, the holder sees no other workspace, and cannot change what the workspaces of a project share.
-Jobs and apps still get the variables of the whole project, so keep production's secrets in its own workspace.
+Its jobs get only those shared values that are marked for previews, unless the project may use "shared-values".
 
 You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole
 command with which a colleague logs in; in a pipe or file, there is only what -format selects.
