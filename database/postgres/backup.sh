@@ -1,6 +1,7 @@
 # Backups with pgBackRest. Without a bucket, the primary writes them to its own machine, and replicas copy them with rsync.
 
 backups=/waypoint/backups
+fetched=$volume/fetched # WAL that a restore has downloaded ahead
 export PGBACKREST_CONFIG=$config/pgbackrest.conf PGBACKREST_STANZA=db
 
 # backup full|diff [PATH [HOURS]] expires the backups that no time within those hours needs.
@@ -47,6 +48,7 @@ archive() {
 	if ((code == 45)) && [[ ${1##*/} =~ ^([0-9A-F]{8})[0-9A-F]{16} && -e ${histories[-1]} && ${histories[-1]##*/} != "${BASH_REMATCH[1]}.history" ]]; then
 		return 0
 	fi
+	[[ -s $config/archive.log ]] || return $code
 	cat $config/archive.log >&2
 	! grep --quiet 'dropped WAL file' $config/archive.log || touch $volume/gap
 	return $code
@@ -80,6 +82,23 @@ export_data() {
 # unpack DIRECTORY reads all of its input, also the padding after the archive.
 unpack() { tar --extract --ignore-zeros --directory="$1"; }
 
+# fetch_ahead DIRECTORY OPTION prints the option with which a restored database downloads several segments at a time. The journal
+# ends thousands of them between two backups, and each would cost several round trips to the store. The lock is in that directory
+# too, because archiving would take the same one.
+fetch_ahead() {
+	echo "--recovery-option=restore_command=pgbackrest --stanza=db $2 --archive-async --process-max=8" \
+		"--spool-path=$1/spool --lock-path=$1/lock archive-get %f %p"
+}
+
+# end_fetching DIRECTORY waits for the last of these downloads, and removes their directory.
+end_fetching() {
+	local lock
+	for lock in "$1"/lock/*.lock; do
+		[[ ! -e $lock ]] || flock --wait=60 "$lock" true || true
+	done
+	rm -rf "$1" || true # The next start removes what a stuck download adds.
+}
+
 # restore gives the first member of a new database the data of another one.
 restore() {
 	if [[ $streamed == true ]]; then
@@ -95,7 +114,8 @@ restore() {
 		options+=(--type=time --target="$restore_target" --target-action=promote)
 	fi
 	[[ -z $predecessor ]] || inherit_backups
-	pgbackrest restore "${options[@]}"
+	rm -rf $fetched
+	pgbackrest restore "${options[@]}" "$(fetch_ahead $fetched "${options[0]}")"
 	[[ -n $restore_target ]] || repository 'archive.max' "${options[0]}" >/tmp/restore.last
 }
 
@@ -190,9 +210,9 @@ test_backups() {
 	need=$((need / 1048576 + $(wal_limit))) # which stays free for the database
 	free=$(df --block-size=1M --output=avail $volume | tail -1)
 	((free > need)) || fail "the test needs $need MiB on the machine of $MEMBER, which has $((free)) MiB free"
-	trap 'kill -QUIT $(jobs -p) 2>/dev/null || true; wait || true; rm -rf $volume/test' EXIT
+	trap 'kill -QUIT $(jobs -p) 2>/dev/null || true; wait || true; end_fetching $volume/test' EXIT
 	mkdir --mode=700 $dir
-	pgbackrest restore --pg1-path=$dir/data --archive-mode=off --lock-path=$dir/lock
+	pgbackrest restore --pg1-path=$dir/data --archive-mode=off --lock-path=$dir/lock "$(fetch_ahead $dir --pg1-path=$dir/data)"
 	# The port is part of the socket's name, and the backup has the port from before the database took another one's place.
 	postgres -D $dir/data -p "$PGPORT" -c listen_addresses= -c unix_socket_directories=$dir -c hba_file=$dir/data/pg_hba.conf -c ident_file=$dir/data/pg_ident.conf \
 		-c hot_standby=off -c synchronous_standby_names= -c shared_buffers=32MB -c fsync=off -c max_logical_replication_workers=0 2>$dir/log &

@@ -85,7 +85,7 @@ record_renewals() {
 # remove_unfinished removes what was interrupted: a test, a copy of the primary, or the first member's bootstrap. Patroni would
 # promote a restore wherever its replay has stopped.
 remove_unfinished() {
-	rm -rf "$data".failed* "$data"_* $volume/test
+	rm -rf "$data".failed* "$data"_* $volume/test $fetched
 	if [[ -e $data/backup_label && ! -e $data/global/pg_control ]] || [[ $MEMBER == "$creates" && ! -e $volume/created ]]; then
 		rm -rf "$data"
 	fi
@@ -137,6 +137,7 @@ create_app() {
 	exempt_patroni
 	reindex_if_sorted_differently
 	sql --command=CHECKPOINT
+	end_fetching $fetched
 	touch $volume/created
 	sync $volume
 }

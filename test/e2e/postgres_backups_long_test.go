@@ -3,8 +3,14 @@
 package e2e
 
 import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"waypoint/internal/task"
 	"waypoint/test/dockerd"
 )
 
@@ -51,6 +57,51 @@ func TestPostgresIsBackedUpDespiteSettingsForApps(t *testing.T) {
 	if got := s.inMember(ask + "app app"); got != "serializable" {
 		t.Errorf("the apps' transactions are %s", got)
 	}
+	s.destroy("db", "copy")
+}
+
+// TestPostgresFetchesManySegmentsAtATime restores as many segments as the journal ends in an hour, from a distant store.
+func TestPostgresFetchesManySegmentsAtATime(t *testing.T) {
+	const segments, latency = 360, 50 * time.Millisecond
+	dockerd.NeedImage(t, dockerd.Patroni())
+	c := startCluster(t, 1)
+	admin := newBucketAdmin(t, c)
+	admin.setsUp(0, "backups go to", "s3://backups/cluster")
+	s := newPostgresShop(t, c)
+	s.write("db", "", "")
+	s.must("up")
+	s.awaitBackups("db")
+	s.answers("CREATE TABLE orders (id int)", "")
+	began := time.Now()
+	for range 10 {
+		s.inMember(fmt.Sprintf(`yes 'INSERT INTO orders VALUES (1); SELECT pg_switch_wal();' | head -n %d |
+			psql --host=/tmp --port="$(sed -n 4p /waypoint/data/postgres/postmaster.pid)" --output=/dev/null app postgres
+			bash /waypoint/config/member flush`, segments/10))
+	}
+	t.Logf("writing and archiving have taken %s", time.Since(began).Round(time.Second))
+
+	var downloading, overlapping atomic.Int32
+	admin.store.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/archive/") && strings.HasSuffix(r.URL.Path, ".zst") {
+			if downloading.Add(1) > 1 {
+				overlapping.Add(1)
+			}
+			defer downloading.Add(-1)
+		}
+		return task.Sleep(r.Context(), latency) != nil
+	})
+	began = time.Now()
+	s.must("database", "restore", "db", "-as=copy")
+	t.Logf("the restore of %d segments has taken %s", segments, time.Since(began).Round(time.Second))
+	if overlapping.Load() < segments/4 {
+		t.Errorf("only %d downloads have overlapped another one", overlapping.Load())
+	}
+	const query = "SELECT count(*), pg_stat_file('/waypoint/data/fetched', true) IS NULL FROM orders"
+	got := s.must("database", "connect", "-admin", "copy", "--", "--tuples-only", "--no-align", "--command="+query)
+	if strings.TrimSpace(got) != fmt.Sprint(segments, "|t") {
+		t.Errorf("the copy says %q, want all %d rows, and no downloads that are left", got, segments)
+	}
+	s.must("database", "backup", "db", "-test")
 	s.destroy("db", "copy")
 }
 
