@@ -25,10 +25,10 @@ func BackUp(ctx context.Context, j Job) error {
 	if j.Spec.GetBackup().GetOnMachines() {
 		return backUpOnMachines(ctx, j)
 	}
-	// With a bucket that is full, restic and pgBackRest would fail only after minutes, and would not say why.
-	if err := imageBucket(j).Try(ctx); err != nil {
-		return fmt.Errorf("try the cluster's bucket: %w", err)
-	}
+	return whileBucketWorks(ctx, imageBucket(j).Try, func(ctx context.Context) error { return backUpInBucket(ctx, j) })
+}
+
+func backUpInBucket(ctx context.Context, j Job) error {
 	// Restic would begin a repository anew that has lost its objects, after which nobody could undelete them.
 	earlier, err := j.verify(ctx, nil)
 	if err != nil {
