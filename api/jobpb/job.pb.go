@@ -578,7 +578,11 @@ type Spec struct {
 	MaxStart *durationpb.Duration `protobuf:"bytes,920,opt,name=max_start,json=maxStart,proto3" json:"max_start,omitempty"`
 	// skip_checks deploys a version although its image has moved a VOLUME, and does not compare its answers with those of
 	// the serving version. Since node version 7.
-	SkipChecks    bool `protobuf:"varint,921,opt,name=skip_checks,json=skipChecks,proto3" json:"skip_checks,omitempty"`
+	SkipChecks bool `protobuf:"varint,921,opt,name=skip_checks,json=skipChecks,proto3" json:"skip_checks,omitempty"`
+	// journal_until lets a job that restores or reads a volume take the journal's last point up to then, if that is newer
+	// than its backup. Without it, a restore takes no point, and a job about files takes the last one up to backup_at.
+	// Runners before 0.5 ignore it.
+	JournalUntil  *timestamppb.Timestamp `protobuf:"bytes,922,opt,name=journal_until,json=journalUntil,proto3" json:"journal_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -940,6 +944,13 @@ func (x *Spec) GetSkipChecks() bool {
 		return x.SkipChecks
 	}
 	return false
+}
+
+func (x *Spec) GetJournalUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.JournalUntil
+	}
+	return nil
 }
 
 // BackupWork says more about the backup of a workspace. Since node version 7.
@@ -3033,7 +3044,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x10\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -3093,7 +3104,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05after\x18\x85\a \x01(\tR\x05after\x127\n" +
 	"\tmax_start\x18\x98\a \x01(\v2\x19.google.protobuf.DurationR\bmaxStart\x12 \n" +
 	"\vskip_checks\x18\x99\a \x01(\bR\n" +
-	"skipChecks\x1a<\n" +
+	"skipChecks\x12@\n" +
+	"\rjournal_until\x18\x9a\a \x01(\v2\x1a.google.protobuf.TimestampR\fjournalUntil\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
@@ -3446,53 +3458,54 @@ var file_api_jobpb_job_proto_depIdxs = []int32{
 	10, // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
 	8,  // 15: waypoint.job.Spec.backup:type_name -> waypoint.job.BackupWork
 	41, // 16: waypoint.job.Spec.max_start:type_name -> google.protobuf.Duration
-	42, // 17: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
-	39, // 18: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
-	11, // 19: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
-	3,  // 20: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
-	13, // 21: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
-	4,  // 22: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	9,  // 23: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
-	43, // 24: waypoint.job.CheckpointWork.point:type_name -> waypoint.journal.Point
-	39, // 25: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 26: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	39, // 27: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 28: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	39, // 29: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	39, // 30: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 31: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 32: waypoint.job.Job.state:type_name -> waypoint.job.State
-	19, // 33: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	39, // 34: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	39, // 35: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	39, // 36: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	23, // 37: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	44, // 38: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	21, // 39: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	22, // 40: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	39, // 41: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 42: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	20, // 43: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	20, // 44: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 45: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	20, // 46: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	20, // 47: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	20, // 48: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	25, // 49: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	27, // 50: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	29, // 51: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	31, // 52: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	33, // 53: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	26, // 54: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	28, // 55: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	30, // 56: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	32, // 57: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	34, // 58: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	54, // [54:59] is the sub-list for method output_type
-	49, // [49:54] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	39, // 17: waypoint.job.Spec.journal_until:type_name -> google.protobuf.Timestamp
+	42, // 18: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
+	39, // 19: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
+	11, // 20: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
+	3,  // 21: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	13, // 22: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
+	4,  // 23: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	9,  // 24: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
+	43, // 25: waypoint.job.CheckpointWork.point:type_name -> waypoint.journal.Point
+	39, // 26: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 27: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	39, // 28: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 29: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	39, // 30: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	39, // 31: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 32: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 33: waypoint.job.Job.state:type_name -> waypoint.job.State
+	19, // 34: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	39, // 35: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	39, // 36: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	39, // 37: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	23, // 38: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	44, // 39: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	21, // 40: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	22, // 41: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	39, // 42: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 43: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	20, // 44: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	20, // 45: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 46: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	20, // 47: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	20, // 48: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	20, // 49: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	25, // 50: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	27, // 51: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	29, // 52: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	31, // 53: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	33, // 54: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	26, // 55: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	28, // 56: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	30, // 57: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	32, // 58: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	34, // 59: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	55, // [55:60] is the sub-list for method output_type
+	50, // [50:55] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }

@@ -34,7 +34,8 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 	if err != nil {
 		return volumeSource{}, err
 	}
-	if present := p.present.Volume(name); present == nil || present.GetId() != "" { // No job replays into a plain volume.
+	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
+	if record == nil || record.GetHasCopies() { // A plain volume has no journal.
 		e = pointPlanner(p).orPoint(e, name)
 	}
 	isNamed := p.req.GetId() != "" || (e != nil && precedes(e, p.req.GetBefore()))
@@ -110,7 +111,11 @@ func (p volumePlanner) planVolume(name string) error {
 			p.say("The volume's apps stop while its files are replaced.")
 			p.keepVolume(record, name+":")
 		}
-		p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record).BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
+		spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record)
+		spec.BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
+		if e != nil {
+			spec.JournalUntil = e.point.GetTakenAt()
+		}
 	}
 	return nil
 }

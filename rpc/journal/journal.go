@@ -94,7 +94,7 @@ func (s *Service) callingJob(ctx context.Context) (*state.Tx, *jobpb.Job, error)
 	return tx.For(access.Everything()), tx.Job(call.From(ctx).Attempt.GetJobId()), nil
 }
 
-// pastOf returns the workspace and the time of which a job serves or forks the files of its volume, if it does that.
+// pastOf returns the workspace and the time of which a job serves, forks or restores the files of its volume, if any.
 func pastOf(tx *state.Tx, job *jobpb.Job) (ref state.WorkspaceRef, until time.Time, ok bool) {
 	spec := job.GetSpec()
 	switch {
@@ -103,7 +103,10 @@ func pastOf(tx *state.Tx, job *jobpb.Job) (ref state.WorkspaceRef, until time.Ti
 		until = spec.GetFork().GetAt().AsTime()
 	case spec.ServesFiles() && spec.GetBackupAt() != nil:
 		ref = state.WorkspaceOf(spec)
-		until = spec.GetBackupAt().AsTime()
+		until = cmp.Or(spec.GetJournalUntil(), spec.GetBackupAt()).AsTime()
+	case spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetJournalUntil() != nil:
+		ref = state.WorkspaceOf(spec)
+		until = spec.GetJournalUntil().AsTime()
 	}
 	return ref, until, ref != state.WorkspaceRef{} && spec.GetVolume() != ""
 }

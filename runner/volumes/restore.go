@@ -98,7 +98,8 @@ type Restore struct {
 
 // Fetch reads and verifies the backup.
 func (r *Restore) Fetch(ctx context.Context) (string, error) {
-	j, err := r.Job.open(ctx)
+	source := journal{r.Job}.withPoint(ctx, Source{TriesJournal: r.Job.Spec.GetJournalUntil() != nil})
+	j, err := journal{r.Job}.openSource(ctx, source)
 	if err != nil {
 		return "", err
 	}
@@ -120,12 +121,19 @@ func (r *Restore) Fetch(ctx context.Context) (string, error) {
 func (r *Restore) Install(ctx context.Context) (string, error) {
 	j := r.replacement.job
 	snapshotID := ids.New()
+	isCreated := j.hasCopies() && j.work.GetVolume().Missing()
+	if isCreated {
+		snapshotID = "" // There are no earlier files.
+	}
 	started, err := r.replacement.install(ctx, snapshotID, func() error { return j.reportRestored(ctx) })
 	if err != nil {
 		return "", err
 	}
 	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
-	message := fmt.Sprintf("on %s, from the backup of %s (%s old)", j.volume.Host, TimeText(r.backup.Time), age)
+	message := fmt.Sprintf("on %s, from %s (%s old)", j.volume.Host, describeBackup(r.backup, j.point), age)
+	if isCreated {
+		return message + `; it is a new volume, so its apps run only after "waypoint up -force"`, nil
+	}
 	if j.hasCopies() {
 		return message + "; its earlier files are in backup " + snapshotID, nil
 	}
@@ -244,6 +252,9 @@ func (j *openJob) findCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	all, err := j.listCopies(ctx, toolbox)
 	if err != nil {
 		return nil, err
+	}
+	if j.point != nil {
+		return all, nil // The job may read only the point's base.
 	}
 	slices.SortStableFunc(all, func(a, b backupCopy) int { return b.Time.Compare(a.Time) })
 	until := cmp.Or(j.Spec.GetBackupAt(), j.Spec.GetFork().GetAt())

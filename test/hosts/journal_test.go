@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
 	"waypoint/internal/task"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -150,6 +151,29 @@ func loseAllUnderWrites(t *testing.T, machines, replacements []string) {
 		must.NoError(t, s.write(t.Context(), newClient(l.Dial)))
 	}
 	awaitJournals(l, sites...)
+}
+
+// TestAVolumeWithoutACopyComesBackFromTheJournal removes the lost machine that alone had a volume.
+func TestAVolumeWithoutACopyComesBackFromTheJournal(t *testing.T) {
+	l, _, _ := startJournaled(t, "a", "b", "c")
+	deployNotes(l, "notes", "", "")
+	moveTo(l, "notes", "c")
+	app := deployNotes(l, "notes", "copies = 1", "")
+	awaitVolumes(l, app.project, func(v *copiespb.Volume) bool { return len(v.GetHolders()) == 1 })
+	l.Waypoint("backup", "now", "-project=notes")
+	awaitJournals(l, app)
+	stop := app.Start(t.Context(), app.pause, Addr("a"))
+	t.Cleanup(stop)
+	must.NoError(t, harness.Pause(t.Context(), lossLimit+pointSpacing))
+	lostAt := time.Now()
+	l.PowerOff("c")
+	stop()
+	l.Until(2*time.Minute, func() error { return l.wantOutput(`c .* dead`, "operator", "members") })
+	harness.Prints(t, l.Laptop("waypoint", "machine", "remove", "c", "-force", approve), 3, "waypoint up -remote -force")
+	upIn(l, app.project, nil, "-remote", "-force")
+	app.wantAllUpTo(l, lostAt, lossLimit)
+	must.NoError(t, app.write(t.Context(), newClient(l.Dial)))
+	awaitJournals(l, app)
 }
 
 // journaledSite is a site that goes back to points of its journal.

@@ -298,3 +298,25 @@ func TestAJobReadsOnlyTheJournalOfItsOwnWorkspace(t *testing.T) {
 		rpctest.WantError(t, err, errs.PermissionDenied, "does not restore that point")
 	}
 }
+
+func TestAJobFindsThePointOfItsOwnTime(t *testing.T) {
+	for _, spec := range []*jobpb.Spec{
+		{Operation: jobpb.Operation_OPERATION_VOLUME_FILES, Files: &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_READ}},
+		{Operation: jobpb.Operation_OPERATION_VOLUME_RESTORE},
+	} {
+		t.Run(spec.Verb(), func(t *testing.T) {
+			s := startedShop(t)
+			_, want := s.restore(s.now)
+			spec.JournalUntil = timestamppb.New(s.now)
+			s.ticks("damage")
+			proto.Merge(spec, &jobpb.Spec{Project: "shop", Workspace: "default", Volume: "data", BackupAt: timestamppb.New(s.now)})
+			_, token := s.Job(spec)
+			api := journalpb.NewJournalServiceClient(s.Serve(s.searches()).Dial(token))
+			found, err := api.FindForJob(t.Context(), &journalpb.FindForJobRequest{})
+			must.NoError(t, err)
+			if got := found.GetPoint().GetEntry(); got == "" || got != want.GetPoint().GetEntry() {
+				t.Errorf("the job finds the entry %q, want %q", got, want.GetPoint().GetEntry())
+			}
+		})
+	}
+}

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -81,5 +84,18 @@ func TestRecoveryNeverTrustsTheRemainingCopy(t *testing.T) {
 		if todos := c.StrandedVolumes(); len(todos) != 1 || !slices.Contains(todos[0].Commands, want) {
 			t.Errorf("with the confirmers %v, the user is to do %v", confirmers, todos)
 		}
+	}
+}
+
+func TestAVolumeThatHasLostAllCopiesTakesTheJournalAndNeedsADeployment(t *testing.T) {
+	now := time.Date(2026, 3, 1, 10, 30, 0, 0, time.UTC)
+	backupAt := timestamppb.New(now.Add(-time.Hour))
+	record := &volumepb.Volume{
+		Project: "shop", Volume: &deploymentpb.Volume{Name: "pages", Workspace: "default", HasCopies: true}, JournalSince: backupAt,
+	}
+	summary := newSummary()
+	move := departure{now: now}.planRestore(&summary, Move{Volume: record, BackupAt: backupAt}, "d")
+	if !move.JournalUntil.AsTime().Equal(now) || summary.Losses[0].Todo == nil {
+		t.Errorf("the journal is taken up to %v, and the plan is %+v", move.JournalUntil, summary)
 	}
 }

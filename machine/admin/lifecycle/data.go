@@ -53,6 +53,8 @@ type Move struct {
 	Beside string
 	// BackupAt is the time of the backup to restore. If it is nil, the volume's machine makes a new backup first.
 	BackupAt *timestamppb.Timestamp
+	// JournalUntil is set if the journal may have later files than that backup.
+	JournalUntil *timestamppb.Timestamp
 }
 
 // departure describes machines that leave the cluster, for the decisions about their data.
@@ -97,14 +99,34 @@ func (d departure) planVolumes(s *Summary) []Move {
 				name, target)
 		case d.to != "" && !hasFiles && backupAt != nil:
 			move.BackupAt = backupAt
-			moves = append(moves, move)
-			s.step("Restore %s on %s from its backup of %s.", name, target, d.describeTime(backupAt))
-			s.Losses = append(s.Losses, Loss{Text: fmt.Sprintf("what was written to %s after its backup", name)})
+			moves = append(moves, d.planRestore(s, move, target))
 		default:
 			s.Losses = append(s.Losses, lostVolume(record, hasFiles))
 		}
 	}
 	return moves
+}
+
+// planRestore adds the step and the loss of a volume whose files are gone, and returns the complete move.
+func (d departure) planRestore(s *Summary, move Move, target string) Move {
+	ref := VolumeRef(move.Volume)
+	name := "volume " + path(ref)
+	source := "its backup of " + d.describeTime(move.BackupAt)
+	loss := Loss{Text: fmt.Sprintf("what was written to %s after its backup", name)}
+	if move.Volume.GetJournalSince() != nil {
+		move.JournalUntil = timestamppb.New(d.now)
+		source = "the last point of its journal, or else from " + source
+		loss.Text = fmt.Sprintf("the writes to %s that have not reached the bucket", name)
+	}
+	if move.Volume.GetVolume().GetHasCopies() { // It comes back with a new ID, which no deployment mounts.
+		loss.Todo = &Todo{
+			Text:     fmt.Sprintf("The apps with %s stay down until you deploy them again, in the project's directory:", name),
+			Commands: []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()},
+		}
+	}
+	s.step("Restore %s on %s from %s.", name, target, source)
+	s.Losses = append(s.Losses, loss)
+	return move
 }
 
 // newestBackup returns the time of the newest backup that the remaining machines can read, or nil.

@@ -94,6 +94,7 @@ func (s *Session) moveVolume(ctx context.Context, move lifecycle.Move) error {
 	}
 	restore := newSpec(jobpb.Operation_OPERATION_VOLUME_RESTORE)
 	restore.BackupAt = move.BackupAt
+	restore.JournalUntil = move.JournalUntil
 	return s.jobOn(ctx, target, restore)
 }
 
