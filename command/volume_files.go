@@ -50,7 +50,9 @@ func (opts *filesFlags) options(env *cli.Env, volume, path string) (files.Option
 	}
 	o := files.Options{Project: sel.Project, Workspace: sel.Workspace, Volume: volume, Path: path}
 	o.Notes = output.Escaping(env.Stderr)
-	o.At, err = parseBackupTime(opts.at, env.Now())
+	now := env.Now()
+	o.JournalUntil = prepare.JournalTime(opts.at, now)
+	o.At, err = parseBackupTime(opts.at, now)
 	return o, err
 }
 

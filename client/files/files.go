@@ -38,6 +38,9 @@ type Options struct {
 	OnHost   string                 // runs the job there instead of on the volume's machine, which works only for backups
 	RunnerID string                 // of a runner inside the caller; empty for the permanent one of the volume's machine
 	Notes    io.Writer              // gets lines that say what the job does; it may be nil
+
+	// JournalUntil limits the points of the journal to an earlier time than At. It may be nil.
+	JournalUntil *timestamppb.Timestamp
 }
 
 // Host returns the machine that has the volume.
@@ -100,13 +103,14 @@ func (o Options) spec(ctx context.Context, cc grpc.ClientConnInterface) (*jobpb.
 	}
 	host, err := o.Host(ctx, cc)
 	spec := &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_VOLUME_FILES,
-		Project:   o.Project,
-		Workspace: o.Workspace,
-		Volume:    o.Volume,
-		BackupAt:  o.At,
-		Files:     &jobpb.FilesWork{Access: o.Access, Path: path},
-		Target:    &jobpb.Target{Host: cmp.Or(o.OnHost, host), RunnerId: o.RunnerID},
+		Operation:    jobpb.Operation_OPERATION_VOLUME_FILES,
+		Project:      o.Project,
+		Workspace:    o.Workspace,
+		Volume:       o.Volume,
+		BackupAt:     o.At,
+		JournalUntil: o.JournalUntil,
+		Files:        &jobpb.FilesWork{Access: o.Access, Path: path},
+		Target:       &jobpb.Target{Host: cmp.Or(o.OnHost, host), RunnerId: o.RunnerID},
 	}
 	if o.Access == jobpb.FilesWork_ACCESS_REPLACE {
 		spec.Operation = jobpb.Operation_OPERATION_VOLUME_REPLACE

@@ -137,3 +137,13 @@ func BackupTime(text string, now time.Time) (*timestamppb.Timestamp, error) {
 	}
 	return timestamppb.New(t), nil
 }
+
+// JournalTime returns the time that a user has typed if BackupTime goes beyond it, or else nil. The journal's points in
+// the rest of that minute may have the very damage from which the user wants to go back.
+func JournalTime(text string, now time.Time) *timestamppb.Timestamp {
+	t, unit, err := parseAt(text, now)
+	if err != nil || unit != toMinute {
+		return nil
+	}
+	return timestamppb.New(t)
+}

@@ -74,3 +74,15 @@ func TestTimesOfDay(t *testing.T) {
 		}
 	}
 }
+
+func TestAMinuteIncludesItsBackupsButNotItsPoints(t *testing.T) {
+	now := time.Date(2026, 3, 1, 11, 0, 0, 0, time.UTC)
+	if got := JournalTime("10:30", now).AsTime(); !got.Equal(now.Add(-30 * time.Minute)) {
+		t.Errorf("10:30 takes the points up to %s", got)
+	}
+	for _, text := range []string{"", "10:30:15", "15m", "yesterday"} {
+		if got := JournalTime(text, now); got != nil {
+			t.Errorf("%q has another limit for points than for backups: %s", text, got.AsTime())
+		}
+	}
+}
