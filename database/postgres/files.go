@@ -168,6 +168,7 @@ func pgBackRestConfig(spec *databasepb.Spec, store *backuppb.Store, caFile, dir 
 
 		"[global:archive-push]",
 		"archive-async=y",
+		"process-max=4", // Segments are small, so the store's latency would limit a large import.
 		"spool-path=/tmp/pgbackrest-spool",
 
 		"[global]",

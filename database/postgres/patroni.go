@@ -167,8 +167,8 @@ func bootstrap(db *databasepb.Database) object {
 		o["method"] = "restore"
 		o["restore"] = object{"command": script("restore"), "no_params": true, "keep_existing_recovery_conf": true}
 	default:
-		// At each archive_timeout, commits wait until the replica has got the unused rest of a segment.
-		smallSegments := object{"wal-segsize": "4"}
+		// At each point of the journal, commits wait until the replica has got the unused rest of a segment.
+		smallSegments := object{"wal-segsize": "1"}
 		o["initdb"] = []any{"data-checksums", object{"encoding": "UTF8"}, smallSegments}
 	}
 	return o

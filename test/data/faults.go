@@ -241,7 +241,7 @@ func ReplicaBehind() Fault {
 			return until(ctx, func() error {
 				kept, err := s.Primary.SQL(ctx, "SELECT name FROM pg_ls_waldir()")
 				if err == nil && slices.Contains(strings.Fields(kept), needed) {
-					err = errors.Join(fmt.Errorf("the primary keeps %s", needed), s.Primary.WriteWAL(ctx, 20))
+					err = errors.Join(fmt.Errorf("the primary keeps %s", needed), s.Primary.WriteWAL(ctx, 80))
 				}
 				return err
 			})

@@ -73,7 +73,7 @@ func storeUnreachable(store *s3.Store) data.Fault {
 func exceedBacklog(ctx context.Context, primary data.Member) error {
 	first, err := primary.SQL(ctx, "SELECT pg_walfile_name(pg_current_wal_lsn())")
 	if err == nil {
-		err = primary.WriteWAL(ctx, 24)
+		err = primary.WriteWAL(ctx, 96)
 	}
 	if err != nil {
 		return err

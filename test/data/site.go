@@ -174,7 +174,7 @@ func (m Member) SQL(ctx context.Context, commands ...string) (string, error) {
 	return m.Machine.Docker(ctx, args...)
 }
 
-// WriteWAL has a primary fill segments of WAL, of 4 MiB each, and then remove those that it may.
+// WriteWAL has a primary fill segments of WAL, of 1 MiB each, and then remove those that it may.
 func (m Member) WriteWAL(ctx context.Context, segments int) error {
 	commands := slices.Repeat([]string{"SELECT pg_logical_emit_message(true, '', ''), pg_switch_wal()"}, segments)
 	_, err := m.SQL(ctx, append(commands, "CHECKPOINT")...)
