@@ -37,7 +37,7 @@ func TestCostOfTheJournal(t *testing.T) {
 		ratio := median(ratios[s])
 		t.Logf("a POST to %s waits %.2f times as long with the journal (%.2f to %.2f)",
 			s.project, ratio, slices.Min(ratios[s]), slices.Max(ratios[s]))
-		if ratio > 3 || (ratio > 1.1 && *bars) {
+		if ratio > 2 || (ratio > 1.1 && *bars) {
 			t.Error("the bar is 1.1 times")
 		}
 	}

@@ -47,7 +47,7 @@ func testCost(l *Lab) {
 			return err
 		})
 	})
-	if with > 1.25*without {
+	if with > 1.25*without && !*bars {
 		l.t.Error("a GET must be as fast as with a plain volume")
 	}
 	with, without = compare(l, "ms for a POST", plain, copied, func(s *site, client *http.Client) float64 {
@@ -69,6 +69,9 @@ func testCost(l *Lab) {
 		l.t.Error("the bar for 32 writers is 0.4 times their rate with a plain volume")
 	}
 	copied.wantAll(l)
+	if *bars {
+		return // The benchmark has no bars for a GET or for an idle volume.
+	}
 
 	// btrfs cleans up after the deleted snapshots for a while. One reading of the CPU time can be higher by chance.
 	var cpuWith float64
