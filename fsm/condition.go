@@ -34,7 +34,12 @@ func checkJobConditions(o *op, spec *jobpb.Spec, except ...state.Condition) erro
 	if spec.GetImport() != nil || goesOnRestoring || endsImport {
 		except = append(except, state.Importing)
 	}
-	return checkConditions(o, state.WorkspaceOf(spec), state.ActionOfJob(spec), except...)
+	err := checkConditions(o, state.WorkspaceOf(spec), state.ActionOfJob(spec), except...)
+	restoresInPlace := spec.RollsBackData() || spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE
+	if err != nil || !restoresInPlace {
+		return err
+	}
+	return checkConditions(o, state.WorkspaceOf(spec), state.ActionRestore, except...)
 }
 
 // deploysAll reports whether a job deploys and releases all apps of its project.

@@ -214,7 +214,18 @@ func TestHalfAnImportIsNeitherBackedUpNorRestored(t *testing.T) {
 	restore := restoreInto("default")
 	restore.Checkpoint.Replace = true
 	m.refusedWith("import -finish", m.do(&commandpb.JobSubmit{Id: "restore", Spec: restore}))
+	inPlace := goBackTo(restore.GetCheckpoint().GetId(), &jobpb.RestoreWork{Volume: "files", FromBucket: true, Recreates: true})
+	m.refusedWith("import -finish", m.do(&commandpb.JobSubmit{Id: "in place", Spec: inPlace}))
 	m.running("copy", "new", uploadToData())
+}
+
+func TestNoImportBeginsInARestoreThatHasNoDataYet(t *testing.T) {
+	m := newStores(t).withSavedCheckpoint()
+	m.endUp()
+	m.startAlone("restore", restoreInto("default"))
+	m.failJob("restore")
+	begin := importSpec(jobpb.Operation_OPERATION_VOLUME_CREATE, "ssh://old/shop")
+	m.refused(errs.AlreadyExists, m.do(&commandpb.JobSubmit{Id: "import", Spec: begin}))
 }
 
 func TestOnlyItsTrialForksHalfAnImport(t *testing.T) {

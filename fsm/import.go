@@ -59,6 +59,9 @@ func beginImport(o *op, spec *jobpb.Spec) error {
 	case has.GetImport() == nil && !has.AppsAndData().IsEmpty():
 		return errs.New(errs.AlreadyExists, "an import replaces nothing, and project %s has %s: choose another -name",
 			project, strings.Join(has.AppsAndData().Describe(), "; "))
+	case has.GetImport() == nil && o.active(nodeVersion7) && o.Unrestored(project, workspace):
+		return errs.New(errs.AlreadyExists, "an import replaces nothing, and project %s has an unfinished restore: "+
+			"choose another -name", project)
 	case has.GetImport() == nil:
 		row := proto.CloneOf(o.Project(project))
 		row.Imports = append(row.Imports, &projectpb.Import{Workspace: workspace, Source: spec.GetImport().GetSource()})

@@ -51,7 +51,7 @@ const (
 	ActionMaintain                       // a job that builds, creates volumes, repairs or destroys
 	ActionBackUp                         // the backup of a workspace
 	ActionBackUpVolume                   // the backup of a volume with a backup block
-	ActionRestore                        // the restore of a workspace from a backup
+	ActionRestore                        // the restore of a workspace; one in place is an ActionOperate too
 	ActionDestroyWorkspace               // the removal of a workspace
 	ActionStartApp                       // recording a deployment
 	ActionCreateDatabase                 // recording a database, or a change of one
