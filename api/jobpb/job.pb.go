@@ -581,7 +581,7 @@ type Spec struct {
 	SkipChecks bool `protobuf:"varint,921,opt,name=skip_checks,json=skipChecks,proto3" json:"skip_checks,omitempty"`
 	// journal_until lets a job that restores or reads a volume take the journal's last point up to then, if that is newer
 	// than its backup. Without it, a restore takes no point, and a job about files takes the last one up to backup_at.
-	// Runners before 0.5 ignore it.
+	// If both times are equal, a restore fails without that very point. Runners before 0.5 ignore it.
 	JournalUntil  *timestamppb.Timestamp `protobuf:"bytes,922,opt,name=journal_until,json=journalUntil,proto3" json:"journal_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

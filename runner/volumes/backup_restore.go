@@ -35,9 +35,11 @@ func (r BackupRestore) isRestored() bool {
 	return slices.Contains(r.Work.GetRestore().GetVolumes(), r.name())
 }
 
-func (r BackupRestore) spareName() string {
-	app := r.Job.App
-	return engine.ObjectName(app.Project, app.Workspace+"_"+r.name(), strings.ToLower(r.Work.GetRestore().GetId()))
+func (r BackupRestore) spareName() string { return r.Job.spareName(r.Work.GetRestore().GetId()) }
+
+// spareName returns the name of the Docker volume into which the restore with an ID fetches the job's volume.
+func (j *Job) spareName(restoreID string) string {
+	return engine.ObjectName(j.App.Project, j.App.Workspace+"_"+j.Spec.GetVolume(), strings.ToLower(restoreID))
 }
 
 // Fetch fills the spare volume with the verified files of the backup.

@@ -34,7 +34,10 @@ func ServeFiles(ctx context.Context, j *Job, user filetree.Conn) error {
 	if err != nil {
 		return err
 	}
-	source = journal{j}.withPoint(ctx, source)
+	source, err = journal{j}.withPoint(ctx, source)
+	if err != nil {
+		return err
+	}
 	f := &filesJob{user: user, files: j.files()}
 	if source.TriesBackups {
 		f.job, err = journal{j}.openSource(ctx, source)

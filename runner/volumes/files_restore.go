@@ -24,6 +24,7 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 	name, work := j.Spec.GetFiles().GetPath(), j.Spec.GetFiles().GetRestore()
 	reader := withFiles(j, j.Spec.GetVolume(), name, jobpb.FilesWork_ACCESS_READ)
 	reader.Spec.BackupAt = j.Spec.GetBackupAt()
+	reader.restores = true
 	target := cmp.Or(work.GetToPath(), name)
 	writer := withFiles(j, cmp.Or(work.GetToVolume(), j.Spec.GetVolume()), target, jobpb.FilesWork_ACCESS_WRITE)
 

@@ -173,8 +173,10 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 	if at < 0 {
 		return "", errs.New(errs.Conflict, "volume %s has changed meanwhile: try again", j.Spec.GetVolume())
 	}
-	s := journal(j).withPoint(ctx, sources[at])
+	s, err := journal(j).withPoint(ctx, sources[at])
 	switch {
+	case err != nil:
+		return "", err
 	case s.TriesBackups:
 		open, err := journal(j).openSource(ctx, s)
 		if err != nil {
@@ -213,7 +215,7 @@ func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 			return "", err
 		}
 	}
-	toolbox, restored, err := j.fetch(ctx)
+	toolbox, restored, err := j.fetch(ctx, j.volume.Scratch)
 	if err != nil {
 		return "", err
 	}

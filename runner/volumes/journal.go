@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/journalpb"
 	"waypoint/client"
@@ -30,25 +31,40 @@ func FindPoint(ctx context.Context, conn grpc.ClientConnInterface) (*journalpb.F
 	return found, err
 }
 
-// withPoint returns a source that has its last point, if that is newer than its snapshot and its backups.
-func (j journal) withPoint(ctx context.Context, s Source) Source {
-	if !s.TriesJournal {
-		return s
+// withPoint returns a source that has its last point, if that is newer than its snapshot and its backups. A job that
+// only reads or forks the files goes on without the journal, with a warning.
+func (j journal) withPoint(ctx context.Context, s Source) (Source, error) {
+	isNeeded := j.restores && j.Spec.GetJournalUntil() != nil
+	if !s.TriesJournal && !isNeeded {
+		return s, nil
 	}
 	found, err := FindPoint(ctx, j.Conn)
 	switch {
+	case err != nil && isNeeded:
+		return s, fmt.Errorf(`%w; nothing was changed: try "waypoint restore" later, or give it the ID of a backup`, err)
 	case err != nil:
 		fmt.Fprintf(j.Output, "Warning: the journal may have later files, but it cannot be used now: %v\n", err)
+	case isNeeded && j.lacksChosenPoint(found):
+		return s, errs.New(errs.Conflict, "the journal no longer leads to its point of %s, so nothing was changed: "+
+			"repeat the command, which then says what it can restore", TimeText(j.Spec.GetJournalUntil().AsTime()))
 	case found.GetFault() != "":
 		fmt.Fprintf(j.Output, "Warning: the journal is broken, so this ends at the last good point: %s.\n", found.GetFault())
 	case found.GetLimit() != "":
 		fmt.Fprintf(j.Output, "Warning: the journal has no later point, because %s.\n", found.GetLimit())
 	}
-	if found.GetPoint().GetTakenAt().AsTime().After(s.Snapshot.GetCreatedAt().AsTime()) {
+	takenAt := found.GetPoint().GetTakenAt().AsTime()
+	hasLaterBackup := isNeeded && takenAt.Before(j.Spec.GetBackupAt().AsTime())
+	if takenAt.After(s.Snapshot.GetCreatedAt().AsTime()) && !hasLaterBackup {
 		s.Point = found.GetPoint()
 		s.TriesBackups = true
 	}
-	return s
+	return s, nil
+}
+
+// lacksChosenPoint reports whether the user has agreed to a certain point, which is not the one that was found.
+func (j journal) lacksChosenPoint(found *journalpb.Found) bool {
+	until := j.Spec.GetJournalUntil()
+	return proto.Equal(until, j.Spec.GetBackupAt()) && !proto.Equal(until, found.GetPoint().GetTakenAt())
 }
 
 // openSource opens the job's volume with the backups that a source needs.

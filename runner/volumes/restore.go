@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/ids"
 	"waypoint/runner/job"
+	"waypoint/runner/plugin"
 	"waypoint/runner/volumes/dockervolume"
 	"waypoint/runner/volumes/restic"
 )
@@ -94,45 +96,73 @@ type Restore struct {
 
 	replacement *replacement
 	backup      restic.Snapshot
+	// spare gets the files of a volume that has lost all its copies. It is nil for any other volume.
+	spare *dockervolume.Volume
 }
 
 // Fetch reads and verifies the backup.
 func (r *Restore) Fetch(ctx context.Context) (string, error) {
-	source := journal{r.Job}.withPoint(ctx, Source{TriesJournal: r.Job.Spec.GetJournalUntil() != nil})
+	r.Job.restores = true
+	source, err := journal{r.Job}.withPoint(ctx, Source{})
+	if err != nil {
+		return "", err
+	}
 	j, err := journal{r.Job}.openSource(ctx, source)
 	if err != nil {
 		return "", err
 	}
 	r.replacement = &replacement{job: j}
-	if j.hasCopies() && !j.work.GetVolume().Missing() {
-		if _, err := j.awaitOwn(ctx); err != nil {
-			return "", err
-		}
+	scratch := j.volume.Scratch
+	switch {
+	case j.hasCopies() && j.work.GetVolume().Missing():
+		r.spare, err = dockervolume.Open(ctx, j.App, j.spareName(j.Fence.GetJobId()), j.Output)
+		scratch = r.emptySpare
+	case j.hasCopies():
+		_, err = j.awaitOwn(ctx)
+	}
+	if err != nil {
+		return "", err
 	}
 	if err := r.replacement.check(ctx); err != nil {
 		return "", err
 	}
 	r.replacement.files.Image = j.image()
-	r.replacement.files.From, r.backup, err = j.fetch(ctx)
+	r.replacement.files.From, r.backup, err = j.fetch(ctx, scratch)
 	return "the backup is verified", err
+}
+
+// emptySpare is a scratchFunc whose files go into the spare volume.
+func (r *Restore) emptySpare(ctx context.Context, image string) (*dockervolume.Toolbox, error) {
+	if err := r.spare.Remove(ctx); err != nil {
+		return nil, err
+	}
+	return r.spare.AsScratch(ctx, image, true)
+}
+
+// fill makes a new volume with copies from the spare. The volume counts as missing until it has all files, so that
+// neither an app nor a backup gets a part of them if this job is interrupted.
+func (r *Restore) fill(ctx context.Context) error {
+	j := r.Job
+	j.Progress("copying the files")
+	spare := plugin.Volume{Name: j.Spec.GetVolume(), Source: j.spareName(j.Fence.GetJobId()), Host: r.spare.Host}
+	if _, err := j.Copies.Fill(ctx, spare); err != nil {
+		return err
+	}
+	return j.Copies.EndFill(ctx, spare.Name)
 }
 
 // Install stops the volume's apps, replaces the files, and starts the apps again.
 func (r *Restore) Install(ctx context.Context) (string, error) {
 	j := r.replacement.job
-	snapshotID := ids.New()
-	isCreated := j.hasCopies() && j.work.GetVolume().Missing()
-	if isCreated {
-		snapshotID = "" // There are no earlier files.
+	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
+	message := fmt.Sprintf("on %s, from %s (%s old)", j.volume.Host, describeBackup(r.backup, j.point), age)
+	if r.spare != nil {
+		return message + `; it is a new volume, so its apps run only after "waypoint up -force"`, r.fill(ctx)
 	}
+	snapshotID := ids.New()
 	started, err := r.replacement.install(ctx, snapshotID, func() error { return j.reportRestored(ctx) })
 	if err != nil {
 		return "", err
-	}
-	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
-	message := fmt.Sprintf("on %s, from %s (%s old)", j.volume.Host, describeBackup(r.backup, j.point), age)
-	if isCreated {
-		return message + `; it is a new volume, so its apps run only after "waypoint up -force"`, nil
 	}
 	if j.hasCopies() {
 		return message + "; its earlier files are in backup " + snapshotID, nil
@@ -160,7 +190,14 @@ func (r *Restore) Install(ctx context.Context) (string, error) {
 }
 
 // Discard removes the fetched files. Those of a runner that is killed go by themselves.
-func (r *Restore) Discard(ctx context.Context) error { return r.replacement.discard(ctx) }
+func (r *Restore) Discard(ctx context.Context) error {
+	err := r.replacement.discard(ctx)
+	if r.spare == nil {
+		return err
+	}
+	defer r.spare.Close()
+	return errors.Join(err, r.spare.Remove(ctx))
+}
 
 // reportRestored records that the volume on this machine is the project's from now on, even if the job was canceled.
 func (j *openJob) reportRestored(ctx context.Context) error {
@@ -194,12 +231,15 @@ type backupCopy struct {
 	place string
 }
 
+// scratchFunc starts a toolbox whose scratch directory has no files.
+type scratchFunc func(ctx context.Context, image string) (*dockervolume.Toolbox, error)
+
 // fetch returns a toolbox with the files of the backup that the job asks for. If one keeper's copy is damaged, fetch
 // tries the next copy, in a new toolbox so that no files of the damaged copy remain.
-func (j *openJob) fetch(ctx context.Context) (*dockervolume.Toolbox, restic.Snapshot, error) {
+func (j *openJob) fetch(ctx context.Context, scratch scratchFunc) (*dockervolume.Toolbox, restic.Snapshot, error) {
 	var copies []backupCopy
 	for {
-		toolbox, err := j.volume.Scratch(ctx, j.image())
+		toolbox, err := scratch(ctx, j.image())
 		if err != nil {
 			return nil, restic.Snapshot{}, err
 		}

@@ -23,18 +23,9 @@ func (j *openJob) checkWriter(v *copiespb.Volume) error {
 		v.GetName(), v.GetWriter(), j.volume.Host)
 }
 
-// awaitOwn waits until this machine can mount the volume. A volume that was removed is created again, empty.
+// awaitOwn waits until this machine can mount the volume.
 func (j *openJob) awaitOwn(ctx context.Context) (*copiespb.Volume, error) {
-	record := j.work.GetVolume()
-	if record.Missing() {
-		created, err := j.Copies.Create(ctx, record.GetName(), j.volume.Host, nil, 0)
-		if err != nil {
-			return nil, err
-		}
-		record.Id = created.ID
-		record.MissingSince = nil
-	}
-	v, err := j.Copies.awaitWriter(ctx, record.GetId(), writerLimit)
+	v, err := j.Copies.awaitWriter(ctx, j.work.GetVolume().GetId(), writerLimit)
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,8 @@ type Job struct {
 	Output   io.Writer
 	Hide     func(secrets ...string) // keeps secrets out of the job's output and errors
 	Progress func(message string)    // shows what the job is doing
+
+	restores bool // the files that the job reads go back into a volume
 }
 
 // Backup backs up the volume while its apps run.

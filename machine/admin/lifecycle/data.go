@@ -115,7 +115,7 @@ func (d departure) planRestore(s *Summary, move Move, target string) Move {
 	loss := Loss{Text: fmt.Sprintf("what was written to %s after its backup", name)}
 	if move.Volume.GetJournalSince() != nil {
 		move.JournalUntil = timestamppb.New(d.now)
-		source = "the last point of its journal, or else from " + source
+		source = source + ", and from all that the journal has after that"
 		loss.Text = fmt.Sprintf("the writes to %s that have not reached the bucket", name)
 	}
 	if move.Volume.GetVolume().GetHasCopies() { // It comes back with a new ID, which no deployment mounts.
