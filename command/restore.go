@@ -27,7 +27,8 @@ brings back what was destroyed.
 
 It takes the newest state that the site had up to -at: a backup, or a point of the bucket's journal, which has one for
 every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. Without -at, a site or
-a volume gets its newest backup. "waypoint backup list" shows all backups with their IDs.
+a volume gets its newest backup, and a volume that has lost all its copies gets the last point. "waypoint backup list"
+shows all backups with their IDs.
 
 The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
 returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the

@@ -62,7 +62,7 @@ func (r *restoreJobs) runAll(ctx context.Context) error {
 		}
 	}
 	result := &historypb.Result{Plan: r.plan, JobIds: r.submitted, Undo: r.findUndo(ctx)}
-	return r.opts.conn.Show(r.env, result, func(w io.Writer) error {
+	err := r.opts.conn.Show(r.env, result, func(w io.Writer) error {
 		fmt.Fprintln(w, output.Escape(r.plan.GetDone()))
 		if last := r.plan.GetJobs()[len(r.plan.GetJobs())-1]; r.target == "" {
 			showRestoredURLs(ctx, r.env, r.cc, &cli.Selection{Project: last.GetProject(), Workspace: last.GetWorkspace()})
@@ -72,6 +72,11 @@ func (r *restoreJobs) runAll(ctx context.Context) error {
 		}
 		return output.Linef("To undo this, run: %s", result.GetUndo())(w)
 	})
+	if err != nil || r.plan.GetTodo() == "" {
+		return err
+	}
+	fmt.Fprintln(r.env.Stderr, output.Escape(r.plan.GetTodo()))
+	return cli.ExitCode(cli.ExitTodo)
 }
 
 func (r *restoreJobs) runOne(ctx context.Context, spec *jobpb.Spec) (err error) {

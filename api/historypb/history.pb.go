@@ -617,7 +617,9 @@ type Plan struct {
 	// force_advice says what force would do differently. It is empty if that would not help after a failure.
 	ForceAdvice string `protobuf:"bytes,9,opt,name=force_advice,json=forceAdvice,proto3" json:"force_advice,omitempty"`
 	// point is set if the data comes from the journal. Backup then has its time, and the ID of the one with its releases.
-	Point         *journalpb.Point `protobuf:"bytes,10,opt,name=point,proto3" json:"point,omitempty"`
+	Point *journalpb.Point `protobuf:"bytes,10,opt,name=point,proto3" json:"point,omitempty"`
+	// todo is set if apps stay down after the jobs. It says what the user must do then.
+	Todo          string `protobuf:"bytes,11,opt,name=todo,proto3" json:"todo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -720,6 +722,13 @@ func (x *Plan) GetPoint() *journalpb.Point {
 		return x.Point
 	}
 	return nil
+}
+
+func (x *Plan) GetTodo() string {
+	if x != nil {
+		return x.Todo
+	}
+	return ""
 }
 
 // Result is what "waypoint restore -json" prints.
@@ -842,7 +851,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x12allow_missing_apps\x18\f \x01(\bR\x10allowMissingApps\x12\x1b\n" +
 	"\tzone_name\x18\r \x01(\tR\bzoneName\x12\x1f\n" +
 	"\vzone_offset\x18\x0e \x01(\x05R\n" +
-	"zoneOffset\"\xe1\x02\n" +
+	"zoneOffset\"\xf5\x02\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -854,7 +863,8 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x04undo\x18\b \x01(\tR\x04undo\x12!\n" +
 	"\fforce_advice\x18\t \x01(\tR\vforceAdvice\x12-\n" +
 	"\x05point\x18\n" +
-	" \x01(\v2\x17.waypoint.journal.PointR\x05point\"a\n" +
+	" \x01(\v2\x17.waypoint.journal.PointR\x05point\x12\x12\n" +
+	"\x04todo\x18\v \x01(\tR\x04todo\"a\n" +
 	"\x06Result\x12*\n" +
 	"\x04plan\x18\x01 \x01(\v2\x16.waypoint.history.PlanR\x04plan\x12\x17\n" +
 	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x12\n" +

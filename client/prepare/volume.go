@@ -91,7 +91,15 @@ func (h Hosts) VolumeRestore(v *volumepb.Volume, host string, until *timestamppb
 	}
 	spec := volumeJob(v, jobpb.Operation_OPERATION_VOLUME_RESTORE, host)
 	spec.BackupAt = cmp.Or(until, v.GetBackups().GetStatus().GetBackedUpAt())
+	if until == nil && isLostWithJournal(v) {
+		spec.JournalUntil = v.GetVolume().GetMissingSince()
+	}
 	return spec, nil
+}
+
+// isLostWithJournal reports whether apps miss a volume of which the journal may have later files than any backup.
+func isLostWithJournal(v *volumepb.Volume) bool {
+	return v.GetVolume().Missing() && v.GetProblem() != "" && v.GetJournalSince() != nil
 }
 
 // HasWriter reports whether a volume has copies and a machine that writes to it. A restore cannot move such a volume.
@@ -171,6 +179,9 @@ func DescribeRestore(v *volumepb.Volume, host string, until *timestamppb.Timesta
 		from = "its last backup until " + LocalTime(until.AsTime(), now)
 	} else if newest := v.GetBackups().GetStatus().GetBackedUpAt(); newest != nil {
 		from += ", which is " + amount.Span(now.Sub(newest.AsTime())) + " old"
+	}
+	if until == nil && isLostWithJournal(v) {
+		from += ", and with all that the journal has after that"
 	}
 	name := v.GetVolume().GetName()
 	oldHost := v.GetVolume().Agent()

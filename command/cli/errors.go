@@ -10,6 +10,8 @@ const (
 	ExitSuccess = 0
 	ExitFailure = 1
 	ExitUsage   = 2
+	// ExitTodo is for a command that has done its part, while something stays down until the user acts.
+	ExitTodo = 3
 	// ExitSettings is for invalid settings of a server or runner. It is EX_CONFIG of sysexits.h, after which the
 	// systemd units do not restart the daemon. ExitUsage would not do, because Go programs that crash exit with 2 too.
 	ExitSettings = 78

@@ -99,7 +99,7 @@ func (r *restoreOutput) print(env *cli.Env, result *setup.Result, asJSON bool) e
 	case r.has(restore.Failed):
 		return cli.ExitCode(1)
 	case r.has(restore.Omitted):
-		return cli.ExitCode(exitTodo)
+		return cli.ExitCode(cli.ExitTodo)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func TestRepeatedRestoreMustBeTheSame(t *testing.T) {
 
 func TestRestoreIsReadyOnlyWithAllSites(t *testing.T) {
 	for state, want := range map[string]error{
-		restore.Restored: nil, restore.Omitted: cli.ExitCode(exitTodo), restore.Failed: cli.ExitCode(1),
+		restore.Restored: nil, restore.Omitted: cli.ExitCode(cli.ExitTodo), restore.Failed: cli.ExitCode(1),
 	} {
 		report := restoreOutput{Sites: []*restore.Site{
 			{Project: "blog", Workspace: "default", State: restore.Restored, DataAt: time.Unix(1_700_000_000, 0)},

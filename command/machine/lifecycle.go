@@ -19,11 +19,7 @@ import (
 	"waypoint/machine/admin/ssh"
 )
 
-const (
-	// exitTodo is the exit code of a command that has done its part, while something stays down until the user acts.
-	exitTodo  = 3
-	planWidth = 110
-)
+const planWidth = 110
 
 // JobRunner submits a job to the cluster's runners and shows it. It returns an error unless the job has succeeded.
 type JobRunner func(ctx context.Context, env *cli.Env, cc cli.Conn, spec *jobpb.Spec) error
@@ -164,7 +160,7 @@ func (r *lifecycleRun) finish(ctx context.Context, result *procedure.Result) err
 		return trialErr
 	}
 	if err == nil && len(result.Todos) > 0 {
-		return cli.ExitCode(exitTodo)
+		return cli.ExitCode(cli.ExitTodo)
 	}
 	return err
 }

@@ -215,7 +215,7 @@ func reportSetup(env *cli.Env, result *setup.Result, savedContext, link string, 
 		showResult(env.Stdout, result)
 	}
 	if err == nil && len(result.Plan.Todo) > 0 {
-		return cli.ExitCode(exitTodo)
+		return cli.ExitCode(cli.ExitTodo)
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -20,8 +21,11 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/historypb"
+	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -301,4 +305,56 @@ func TestTheBackupsOfABlockCountIfTheyAreNearer(t *testing.T) {
 	s.wants(&historypb.PlanRequest{At: clock("09:30"), Target: "data"}, "KEPT: DATA_ROLLBACK")
 	s.wants(&historypb.PlanRequest{At: clock("10:30"), Target: "data"}, ofBlock, "its backup of 2030-01-02 10:00:00 UTC")
 	s.wants(&historypb.PlanRequest{At: clock("05:00"), Target: "data"}, ofBlock, "its last backup until 2030-01-02 05:00:00 UTC")
+}
+
+// withPoint returns the shop with a backup of 08:00, and a journal whose only point is of 09:00.
+func (s shop) withPoint() shop {
+	s.save("BASE", clock("08:00"), func(c *checkpointpb.Checkpoint) { c.Journal = &journalpb.Base{} })
+	search := func(context.Context, *state.Tx, state.WorkspaceRef, string, time.Time) (*journalpb.Found, error) {
+		return &journalpb.Found{CheckpointId: "BASE", Point: &journalpb.Point{BaseId: "BASE", TakenAt: clock("09:00")}}, nil
+	}
+	server := s.Serve(New(Config{State: s.State(), Search: search, Now: clock("12:00").AsTime}))
+	s.api = historypb.NewHistoryServiceClient(server.Dial(s.User))
+	return s
+}
+
+func (s shop) wantsPoint(spec *jobpb.Spec) {
+	s.Helper()
+	if !proto.Equal(spec.GetJournalUntil(), clock("09:00")) || !proto.Equal(spec.GetBackupAt(), clock("09:00")) {
+		s.Errorf("the job does not insist on the point of 09:00: %v", spec)
+	}
+}
+
+func TestFilesComeFromThePointThatThePlanNames(t *testing.T) {
+	s := newShop(t).withPoint()
+	plan := s.wants(&historypb.PlanRequest{At: clock("10:00"), Target: "data:/a"}, "BASE: WORKSPACE_BACKUP VOLUME_FILES")
+	s.wantsPoint(plan.GetJobs()[1])
+}
+
+func TestALostVolumeGetsItsLastPointOnAMachineThatIsUp(t *testing.T) {
+	s := newShop(t).withPoint()
+	tx := s.Store.Read()
+	d := proto.CloneOf(tx.Deployments(&apppb.Ref{Project: "shop"}, false, 1)[0])
+	d.Storage.Volumes = tx.Project("shop").GetVolumes()
+	rpctest.Put(s.Fixture, d)
+	v := proto.CloneOf(tx.Copies(s.volumeID))
+	v.Removed = true
+	rpctest.Put(s.Fixture, v)
+	p := proto.CloneOf(tx.Project("shop"))
+	p.Volumes[0].MissingSince = clock("10:00")
+	p.Volumes[0].Host = "removed"
+	rpctest.Put(s.Fixture, p)
+	m := proto.CloneOf(tx.Machine("a"))
+	m.DownSince = clock("10:00")
+	rpctest.Put(s.Fixture, m)
+
+	plan := s.wants(&historypb.PlanRequest{Target: "data"}, "BASE: VOLUME_RESTORE", "the point of 2030-01-02 09:00:00")
+	s.wantsPoint(plan.GetJobs()[0])
+	if host := plan.GetJobs()[0].GetTarget().GetHost(); host != "b" || !strings.Contains(plan.GetTodo(), "waypoint up") {
+		t.Errorf("the job runs on %q, and the user is told %q; want b, and a deployment", host, plan.GetTodo())
+	}
+	plan = s.wants(&historypb.PlanRequest{Id: "BASE", Target: "data"}, "BASE: VOLUME_RESTORE", "backup BASE")
+	if until := plan.GetJobs()[0].GetJournalUntil(); until != nil {
+		t.Errorf("a backup that the user has named needs the journal up to %v", until)
+	}
 }

@@ -35,6 +35,9 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 		return volumeSource{}, err
 	}
 	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
+	if p.isLost(record) && p.until.IsZero() { // There is no mistake to undo, so the last point is the best one.
+		p.until = p.now
+	}
 	if record == nil || record.GetHasCopies() { // A plain volume has no journal.
 		e = pointPlanner(p).orPoint(e, name)
 	}
@@ -51,6 +54,11 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 	}
 	at := slices.IndexFunc(e.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == name })
 	return volumeSource{entry: e, readAt: e.GetVolumes()[at].GetReadAt(), text: p.take(e, e.snapshots[name] != nil)}, nil
+}
+
+// isLost reports whether a volume has lost all its copies while apps still mount it.
+func (p volumePlanner) isLost(record *deploymentpb.Volume) bool {
+	return record.GetHasCopies() && p.tx.MissingProblem(p.tx.Project(p.Project), record) != ""
 }
 
 // blockBackup returns the time of the newest backup of a volume's block that is old enough, or nil. If the state does
@@ -113,8 +121,11 @@ func (p volumePlanner) planVolume(name string) error {
 		}
 		spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_RESTORE, record)
 		spec.BackupAt = cmp.Or(source.readAt, p.plan.GetAt())
-		if e != nil {
-			spec.JournalUntil = e.point.GetTakenAt()
+		spec.JournalUntil = p.plan.GetPoint().GetTakenAt()
+		if p.isLost(record) { // It comes back with a new ID, which no deployment mounts.
+			p.plan.Todo = fmt.Sprintf(`Its apps stay down until you run "waypoint up -remote -force -workspace=%s" `+
+				"in the project's directory.", p.Workspace)
+			p.say("%s", p.plan.GetTodo())
 		}
 	}
 	return nil
@@ -147,13 +158,39 @@ func (p volumePlanner) addVolumeJob(operation jobpb.Operation, record *deploymen
 	spec := p.addJob(operation)
 	spec.Volume = record.GetName()
 	spec.Target.Host = record.Agent()
+	if record.GetHasCopies() && record.Missing() {
+		spec.Target.Host = p.newWriter(record)
+	}
 	return spec
+}
+
+// newWriter returns the machine on which a missing volume with copies comes back. Its last writer may be gone, and an app
+// needs all its volumes on one machine.
+func (p volumePlanner) newWriter(record *deploymentpb.Volume) string {
+	var hosts []string
+	for _, other := range p.tx.CopiesOfWorkspace(p.Project, p.Workspace) {
+		hosts = append(hosts, other.GetWriter())
+	}
+	hosts = append(hosts, record.Agent())
+	for _, m := range p.tx.Machines() {
+		hosts = append(hosts, m.GetName())
+	}
+	for _, host := range hosts {
+		m := p.tx.Machine(host)
+		store := m.GetFacts().GetStore()
+		hasStore := len(store.GetKey()) > 0 && store.GetUnsupported() == ""
+		if hasStore && m.GetDownSince() == nil && m.GetDrain() == nil {
+			return host
+		}
+	}
+	return record.Agent()
 }
 
 // addFilesJob appends the job that copies files from a backup while the apps run.
 func (p volumePlanner) addFilesJob(record *deploymentpb.Volume, source volumeSource, name string, work *jobpb.FilesRestore) {
 	spec := p.addVolumeJob(jobpb.Operation_OPERATION_VOLUME_FILES, record)
 	spec.BackupAt = source.readAt
+	spec.JournalUntil = p.plan.GetPoint().GetTakenAt()
 	work.NeedsSnapshot = source.entry != nil && source.entry.snapshots[record.GetName()] != nil
 	spec.Files = &jobpb.FilesWork{Access: jobpb.FilesWork_ACCESS_WRITE, Path: name, Restore: work}
 }

@@ -155,7 +155,30 @@ func loseAllUnderWrites(t *testing.T, machines, replacements []string) {
 
 // TestAVolumeWithoutACopyComesBackFromTheJournal removes the lost machine that alone had a volume.
 func TestAVolumeWithoutACopyComesBackFromTheJournal(t *testing.T) {
-	l, _, _ := startJournaled(t, "a", "b", "c")
+	const advice = "waypoint up -remote -force"
+	remove := []string{"waypoint", "machine", "remove", "c", "-force", approve}
+	t.Run("at once", func(t *testing.T) {
+		loseTheOnlyCopy(t, func(l *Lab, _ *s3.Store) { harness.Prints(t, l.Laptop(remove...), 3, advice) })
+	})
+	t.Run("after the journal was unreadable", func(t *testing.T) {
+		loseTheOnlyCopy(t, func(l *Lab, store *s3.Store) {
+			store.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				isRefused := strings.Contains(r.URL.String(), "journal")
+				if isRefused {
+					w.WriteHeader(http.StatusForbidden)
+				}
+				return isRefused
+			})
+			harness.Prints(t, l.Laptop(remove...), 1, `nothing was changed: try "waypoint restore" later`)
+			store.Intercept(nil)
+			harness.Prints(t, l.Laptop("waypoint", "restore", "-project=notes", "data"), 3, advice)
+		})
+	})
+}
+
+// loseTheOnlyCopy switches off machine c, which alone has a volume, and checks what a function brings back of that.
+func loseTheOnlyCopy(t *testing.T, restore func(*Lab, *s3.Store)) {
+	l, store, _ := startJournaled(t, "a", "b", "c")
 	deployNotes(l, "notes", "", "")
 	moveTo(l, "notes", "c")
 	app := deployNotes(l, "notes", "copies = 1", "")
@@ -169,7 +192,7 @@ func TestAVolumeWithoutACopyComesBackFromTheJournal(t *testing.T) {
 	l.PowerOff("c")
 	stop()
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`c .* dead`, "operator", "members") })
-	harness.Prints(t, l.Laptop("waypoint", "machine", "remove", "c", "-force", approve), 3, "waypoint up -remote -force")
+	restore(l, store)
 	upIn(l, app.project, nil, "-remote", "-force")
 	app.wantAllUpTo(l, lostAt, lossLimit)
 	must.NoError(t, app.write(t.Context(), newClient(l.Dial)))

@@ -3,6 +3,8 @@ package ui
 import (
 	"fmt"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
@@ -78,9 +80,17 @@ func chooseBackupDialog(v *view) (*dialog, error) {
 	d.run = func() (string, error) {
 		spec, err := volumeRestoreJob(v, volume, hosts)
 		path := partPath("volume", v.storageRef(), "restore", "confirm")
-		return withQuery(path, "at", timeParameter(spec.GetBackupAt()), "host", host.Value), err
+		return withQuery(path, "at", timeParameter(restoredUntil(spec)), "host", host.Value), err
 	}
 	return d, nil
+}
+
+// restoredUntil returns the time of a restore's backup, or nil if the restore goes on to the end of the journal.
+func restoredUntil(spec *jobpb.Spec) *timestamppb.Timestamp {
+	if spec.GetJournalUntil() != nil {
+		return nil
+	}
+	return spec.GetBackupAt()
 }
 
 func volumeRestoreJob(v *view, volume *volumepb.Volume, hosts prepare.Hosts) (*jobpb.Spec, error) {
@@ -100,7 +110,7 @@ func restoreVolumeDialog(v *view) (*dialog, error) {
 	if err != nil {
 		return nil, err
 	}
-	until := spec.GetBackupAt()
+	until := restoredUntil(spec)
 	d := volumeDialog(v, "Restore")
 	d.Name = spec.GetVolume()
 	d.Subject = volume.GetBackups().GetId() + " " + volume.GetVolume().Agent() + " " + timeParameter(until)
