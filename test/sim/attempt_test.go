@@ -29,6 +29,7 @@ func jobModels() map[jobpb.Operation]func(*attempt) {
 		jobpb.Operation_OPERATION_DATABASE_DESTROY:  destroyNamedDatabase,
 		jobpb.Operation_OPERATION_VOLUME_CREATE:     createVolumes,
 		jobpb.Operation_OPERATION_VOLUME_FILES:      serveFiles,
+		jobpb.Operation_OPERATION_VOLUME_RESTORE:    restoreMissingVolume,
 		jobpb.Operation_OPERATION_VOLUME_PLACE:      placeVolumes,
 		jobpb.Operation_OPERATION_WORKSPACE_BACKUP:  backUp,
 		jobpb.Operation_OPERATION_WORKSPACE_RESTORE: restoreWorkspace,

@@ -65,6 +65,12 @@ func runRestoreOfDeleted(p *process, s *site) {
 	runPlan(p, &historypb.PlanRequest{Project: project, Workspace: s.workspace, Target: pick(p.world, s.parts()...)})
 }
 
+func runRestoreOfRemovedVolume(p *process, s *site) {
+	runDestroy(p, s)
+	runVolumeRemove(p, s)
+	runRestore(p, s, pick(p.world, p.shape.volumes...))
+}
+
 // runPlan runs the jobs that the servers plan. As with -detach, it may queue them all at once.
 func runPlan(p *process, request *historypb.PlanRequest) {
 	service, ctx := historyOf(p.world)

@@ -50,6 +50,7 @@ func userCommands() []userCommand {
 		{"volume move", 2, runVolumeMove},
 		{"volume restore", 2, runVolumeRestore},
 		{"volume remove", 2, runVolumeRemove},
+		{"volume remove, and restore VOLUME", 1, runRestoreOfRemovedVolume},
 		{"database connect", 2, runDatabaseConnect},
 		{"database destroy", 2, runDatabaseDestroy},
 		{"machine drain", 1, runMachineDrain},

@@ -147,6 +147,27 @@ func serveFiles(a *attempt) {
 	a.happen("%s: the upload is acknowledged", a.name)
 }
 
+// restoreMissingVolume fills a new volume with the files of a backup or of a point.
+func restoreMissingVolume(a *attempt) {
+	name := a.spec.GetVolume()
+	if presentVolume(a.site, name) != nil {
+		fail("the simulation leaves out this job for a volume that has files")
+	}
+	files := filesToRestore(a)
+	a.work("fetch volume " + name)
+	fetched := spare{a.host.name, a.site.workspace + "_" + name + "." + a.job.GetId()}
+	a.storage.spares[fetched] = fetchedFiles{files, time.Now().Add(spareLifetime)}
+	err := try(func() {
+		id := provideVolume(a, &copiespb.ProvideRequest{Name: name, Writer: a.host.name, FillSource: fetched.name})
+		endFill(a, id)
+		if a.site.volume(name).GetId() == id { // Otherwise the user has removed it again.
+			a.site.acknowledge(name, files)
+		}
+	})
+	delete(a.storage.spares, fetched)
+	check(err)
+}
+
 func placeVolumes(a *attempt) {
 	volumes := slices.DeleteFunc(a.site.volumes(), func(v *copiespb.Volume) bool { return !canBeMounted(v) })
 	a.work("label the writers")
