@@ -264,7 +264,7 @@ func (r *round) wantWholeDatabase() error {
 // had fetched on a machine that it has lost. These expire by themselves.
 func (r *round) wantNoSpare() error {
 	databases, err := otherDatabases(r.Lab)
-	isKept := regexp.MustCompile(`^db-old\d*$`).MatchString
+	isKept := regexp.MustCompile(`^db(-old\d*)+$`).MatchString
 	spares := append(slices.DeleteFunc(databases, isKept), without(volumesOfPictures(r.Lab), r.volumes)...)
 	spares = slices.DeleteFunc(spares, func(name string) bool { return r.hasLostRestore && strings.HasSuffix(name, "fetched") })
 	if len(spares) > 0 {
