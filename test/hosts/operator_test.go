@@ -38,7 +38,7 @@ type operator struct {
 	neighbor *site
 	writes   *writeLog
 	volumes  []string // the Docker volumes for the guestbook's pictures before the first round
-	// hasLostRestore is true once a restore has failed.
+	// hasLostRestore is true once a restore has failed, or has lost an attempt.
 	hasLostRestore bool
 	outcomes       map[string]int // counts the successes and the failures of each command
 }
@@ -210,7 +210,8 @@ func (r *round) followAdvice() {
 		if a.err != nil && a.isToBeRepeated() {
 			r.t.Errorf("%s still fails after it was repeated %d times", a.name, maxRepeats)
 		}
-		r.hasLostRestore = r.hasLostRestore || (a.hasFailed && strings.HasPrefix(a.name, "restore"))
+		wasInterrupted := a.hasFailed || strings.Contains(a.output, "starting attempt")
+		r.hasLostRestore = r.hasLostRestore || (wasInterrupted && strings.Contains(a.name, "restore"))
 		if a.finish != nil {
 			a.finish()
 		}
@@ -266,7 +267,9 @@ func (r *round) wantNoSpare() error {
 	databases, err := otherDatabases(r.Lab)
 	isKept := regexp.MustCompile(`^db(-old\d*)+$`).MatchString
 	spares := append(slices.DeleteFunc(databases, isKept), without(volumesOfPictures(r.Lab), r.volumes)...)
-	spares = slices.DeleteFunc(spares, func(name string) bool { return r.hasLostRestore && strings.HasSuffix(name, "fetched") })
+	if r.hasLostRestore {
+		spares = without(spares, volumesOfPictures(r.Lab, "--filter=label=waypoint.expires"))
+	}
 	if len(spares) > 0 {
 		return fmt.Errorf("these are left over: %q", spares)
 	}
@@ -290,9 +293,10 @@ func otherDatabases(l *Lab) (names []string, err error) {
 }
 
 // volumesOfPictures returns the Docker volumes, on any machine, that are named after the guestbook's volume.
-func volumesOfPictures(l *Lab) (names []string) {
+func volumesOfPictures(l *Lab, filters ...string) (names []string) {
+	list := "docker volume ls --quiet --filter=name=pictures " + strings.Join(filters, " ")
 	for _, m := range l.Machines {
-		names = append(names, strings.Fields(m.Run("docker volume ls --quiet --filter=name=pictures"))...)
+		names = append(names, strings.Fields(m.Run(list))...)
 	}
 	return names
 }
