@@ -75,7 +75,7 @@ func TestABrokenDatabaseKeepsNoVolumeFromTheBucket(t *testing.T) {
 	dockerd.Docker(t, "stop", member)
 	s.refuses("only a part of backup", "backup", "now")
 	s.refuses("is partial, and lacks database db", "backup", "status")
-	s.says("partial: database cache, volume uploads", "backup", "list")
+	s.says("partial: it lacks database db", "backup", "list")
 	dockerd.Docker(t, "start", member)
 
 	s.shell("default", "web", "echo spoiled >/uploads/color")
@@ -90,7 +90,7 @@ func TestABrokenDatabaseKeepsNoVolumeFromTheBucket(t *testing.T) {
 		return strings.Contains(r.URL.Path, "/volumes/") && s3.Full(w, r)
 	})
 	s.refuses("only a part of backup", "backup", "now")
-	s.says("partial: database cache, database db", "backup", "list")
+	s.says("partial: it lacks volume uploads", "backup", "list")
 	s.destroy("default")
 }
 
