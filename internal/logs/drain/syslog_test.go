@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"waypoint/api/clusterpb"
@@ -64,6 +65,11 @@ func (r *rsyslog) run() {
 	must.NoError(r.t, cmd.Start())
 	r.stop = sync.OnceFunc(func() { _ = cmd.Process.Signal(syscall.SIGTERM); _ = cmd.Wait() })
 	r.t.Cleanup(r.stop)
+	// It first generates Diffie-Hellman parameters, which takes a random time.
+	wait.For(r.t, 3*time.Minute, "rsyslog to listen", func() bool {
+		conn, err := net.Dial("tcp", r.address)
+		return err == nil && conn.Close() == nil
+	})
 }
 
 // url returns that of a drain which it accepts.
