@@ -26,6 +26,8 @@ const (
 	stallLimit = 5 * time.Minute
 	// staleLimit is how long the status may still show what a member's previous container has reported.
 	staleLimit = 25 * time.Second
+	// lastMemberLimit is how long apps wait for the last member of a database that can serve without it.
+	lastMemberLimit = time.Minute
 )
 
 // errExited means that a command has run, and failed.
@@ -100,6 +102,41 @@ func (t *target) showProgress(name string, m *databasepb.MemberStatus, shown map
 
 // hasRole reports whether a member serves as the primary or as a replica.
 func hasRole(m *databasepb.MemberStatus) bool { return m.GetRole() != databasepb.Role_ROLE_UNSPECIFIED }
+
+// startWait decides how long a job waits for the members that it has started. A replica that cannot reach its primary
+// looks busy forever, so stallLimit does not end that wait.
+type startWait struct {
+	before   *databasepb.Status // from before the start
+	names    []string
+	appsWait bool
+
+	servesSince time.Time // zero unless there are a primary and a replica
+}
+
+// late returns the started members that do not serve yet.
+func (w *startWait) late(s *databasepb.Status) []string {
+	return slices.DeleteFunc(slices.Clone(w.names), func(name string) bool {
+		m := s.Member(name)
+		isNewInstance := m.GetInstanceId() != "" && m.GetInstanceId() != w.before.Member(name).GetInstanceId()
+		return hasRole(m) && isNewInstance
+	})
+}
+
+// isOver takes each new status, and reports whether the job goes on.
+func (w *startWait) isOver(s *databasepb.Status, now time.Time) bool {
+	late := w.late(s)
+	if len(late) == 0 {
+		return true
+	}
+	isLate := func(m *databasepb.MemberStatus) bool { return slices.Contains(late, m.GetMember().GetName()) }
+	others := slices.DeleteFunc(serving(s), isLate)
+	if len(others) < 2 || others[0].GetRole() != databasepb.Role_ROLE_PRIMARY {
+		w.servesSince = time.Time{}
+		return false
+	}
+	w.servesSince = cmp.Or(w.servesSince, now)
+	return w.appsWait && now.Sub(w.servesSince) >= lastMemberLimit
+}
 
 // awaitHealthy waits until all members serve, and a replica could take over.
 func (t *target) awaitHealthy(ctx context.Context) (*databasepb.Status, error) {

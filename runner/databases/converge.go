@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
@@ -220,17 +221,17 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 		}
 		names = append(names, m.GetName())
 	}
-	_, err = t.await(ctx, strings.Join(names, " and ")+" can serve", names, func(s *databasepb.Status) bool {
-		for _, name := range names {
-			m := s.Member(name)
-			isNewInstance := m.GetInstanceId() != "" && m.GetInstanceId() != before.Member(name).GetInstanceId()
-			if !hasRole(m) || !isNewInstance {
-				return false
-			}
-		}
-		return true
+	wait := &startWait{before: before, names: names, appsWait: t.db.GetRename().GetPending()}
+	status, err := t.await(ctx, strings.Join(names, " and ")+" can serve", names, func(s *databasepb.Status) bool {
+		return wait.isOver(s, time.Now())
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	for _, name := range wait.late(status) {
+		t.printf(`Warning: %s does not serve yet, and the apps go on without it: see "waypoint database status"`, name)
+	}
+	return nil
 }
 
 // describe returns how a member is to run.

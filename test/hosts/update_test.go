@@ -89,6 +89,32 @@ func TestUpdateFaults(t *testing.T) {
 	}
 }
 
+// TestARevertEndsWithoutAMemberThatIsCutOff separates the containers of one machine from the others, while that
+// machine stays in the cluster and in the swarm.
+func TestARevertEndsWithoutAMemberThatIsCutOff(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	s := deployVersionedGuestbook(l)
+	primary := l.machineWith("db", "primary")
+	moveTo(l, s.project, primary)
+	victim := l.Machine(l.machineWith("db", "replica"))
+	visitAll(l, s.site)()
+	update := watch(l, upCommand(l, s.project, s.harmful, "-atomic"), "==> stop new versions")
+	select {
+	case <-update.printed:
+	case <-update.ended:
+		t.Fatalf("the update has ended before its revert:\n%s", &update.output)
+	}
+	victim.Run(`nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; ` +
+		`add rule inet cut in udp dport 4789 drop'`)
+	update.wait(l, revertLimit)
+	wantAll(t, update.output.String(), "the apps go on without it", "the update is reverted")
+	must.NoError(t, s.write(t.Context(), newClient(l.Dial)))
+	victim.Run("nft delete table inet cut")
+	l.awaitMembers("db", "3 of 3 members")
+	visitAll(l, s.site)()
+}
+
 func (s versionedSite) update(l *Lab) {
 	verify := visitAll(l, s.site)
 	wantAll(l.t, upIn(l, s.project, s.good(), "-atomic"), "commit")
