@@ -35,10 +35,10 @@ func (r BackupRestore) isRestored() bool {
 	return slices.Contains(r.Work.GetRestore().GetVolumes(), r.name())
 }
 
-func (r BackupRestore) spareName() string { return r.Job.spareName(r.Work.GetRestore().GetId()) }
+func (r BackupRestore) spareName() string { return spareName(r.Job, r.Work.GetRestore().GetId()) }
 
 // spareName returns the name of the Docker volume into which the restore with an ID fetches the job's volume.
-func (j *Job) spareName(restoreID string) string {
+func spareName(j *Job, restoreID string) string {
 	return engine.ObjectName(j.App.Project, j.App.Workspace+"_"+j.Spec.GetVolume(), strings.ToLower(restoreID))
 }
 

@@ -115,7 +115,7 @@ func (r *Restore) Fetch(ctx context.Context) (string, error) {
 	scratch := j.volume.Scratch
 	switch {
 	case j.hasCopies() && j.work.GetVolume().Missing():
-		r.spare, err = dockervolume.Open(ctx, j.App, j.spareName(j.Fence.GetJobId()), j.Output)
+		r.spare, err = dockervolume.Open(ctx, j.App, spareName(j.Job, j.Fence.GetJobId()), j.Output)
 		scratch = r.emptySpare
 	case j.hasCopies():
 		_, err = j.awaitOwn(ctx)
@@ -144,7 +144,7 @@ func (r *Restore) emptySpare(ctx context.Context, image string) (*dockervolume.T
 func (r *Restore) fill(ctx context.Context) error {
 	j := r.Job
 	j.Progress("copying the files")
-	spare := plugin.Volume{Name: j.Spec.GetVolume(), Source: j.spareName(j.Fence.GetJobId()), Host: r.spare.Host}
+	spare := plugin.Volume{Name: j.Spec.GetVolume(), Source: spareName(j, j.Fence.GetJobId()), Host: r.spare.Host}
 	if _, err := j.Copies.Fill(ctx, spare); err != nil {
 		return err
 	}
