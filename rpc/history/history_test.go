@@ -358,3 +358,23 @@ func TestALostVolumeGetsItsLastPointOnAMachineThatIsUp(t *testing.T) {
 		t.Errorf("a backup that the user has named needs the journal up to %v", until)
 	}
 }
+
+func TestAMissingVolumeGetsNoOlderBackupUnasked(t *testing.T) {
+	s := newShop(t).withPoint()
+	p := proto.CloneOf(s.Store.Read().Project("shop"))
+	p.Volumes[0].MissingSince = clock("10:00")
+	rpctest.Put(s.Fixture, p)
+	request := &historypb.PlanRequest{At: clock("11:00"), Target: "data"}
+	if plan := s.wants(request, "BASE: VOLUME_RESTORE", "the point of"); plan.GetQuestion() != "" {
+		t.Errorf("with the journal, the plan asks %q", plan.GetQuestion())
+	}
+
+	fails := func(context.Context, *state.Tx, state.WorkspaceRef, string, time.Time) (*journalpb.Found, error) {
+		return nil, errs.New(errs.Conflict, "the bucket is away")
+	}
+	server := s.Serve(New(Config{State: s.State(), Search: fails, Now: clock("12:00").AsTime}))
+	s.api = historypb.NewHistoryServiceClient(server.Dial(s.User))
+	if plan := s.wants(request, "BASE: VOLUME_RESTORE", "the bucket is away"); plan.GetQuestion() == "" {
+		t.Error("without the journal, the plan asks nothing")
+	}
+}

@@ -27,6 +27,9 @@ func (p pointPlanner) orPoint(e *entry, volume string) *entry {
 	found, err := p.search(volume, p.until)
 	if err != nil {
 		p.say("The journal may have later data, but it cannot be used now: %v.", err)
+		if p.req.GetAs() == "" { // Even a restore that replaces nothing would let apps go on with older data.
+			p.plan.Question = "Restore it?"
+		}
 		return e
 	}
 	if found.GetFault() != "" {
