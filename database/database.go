@@ -187,6 +187,9 @@ type Key struct {
 	Lease int64
 }
 
+// StateCopying is the state of a replica that fetches all data from its primary, or tries to.
+const StateCopying = "copying the primary's data"
+
 // Observed is what a member says about itself.
 type Observed struct {
 	Status    *databasepb.MemberStatus // without the fields Member and InstanceId

@@ -3,6 +3,7 @@ package postgres
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 // published is the value of a member's key, see touch_member in Patroni's ha.py.
 type published struct {
 	Role, State string
+	Version     string
+	Replication string `json:"replication_state"`
 	Timeline    uint64
 	Position    uint64 `json:"xlog_location"`
 	Tags        struct {
@@ -20,6 +23,13 @@ type published struct {
 		NoSync bool
 	}
 	lease int64
+}
+
+// isDetached reports whether a replica is known to get no WAL from its primary. Not each Patroni before 4 tells that.
+func (p published) isDetached() bool {
+	major, _, _ := strings.Cut(p.Version, ".")
+	number, _ := strconv.Atoi(major)
+	return number >= 4 && p.Replication != "streaming"
 }
 
 // Observe implements database.Engine. It ignores keys that it cannot read.
@@ -55,7 +65,7 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		"creating replica", "running custom bootstrap script", "starting", "starting after custom bootstrap",
 	}
 	forUsers := strings.NewReplacer(
-		"creating replica", "copying the primary's data",
+		"creating replica", database.StateCopying,
 		"running custom bootstrap script", "restoring",
 	)
 	primary := members[leader]
@@ -76,6 +86,8 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 			s.State = "catching up"
 		case sync.Leader == leader && slices.Contains(strings.Split(sync.Standbys, ","), name):
 			s.Role = databasepb.Role_ROLE_SYNC_REPLICA
+		case p.isDetached():
+			s.State = "not streaming from the primary"
 		default:
 			s.Role = databasepb.Role_ROLE_REPLICA
 		}

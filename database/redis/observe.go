@@ -58,7 +58,7 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		case p.State == "replica":
 			s.State = "waiting for a primary"
 		default:
-			s.Busy = slices.Contains([]string{"restoring", "loading its data", "copying the primary's data"}, p.State)
+			s.Busy = slices.Contains([]string{"restoring", "loading its data", database.StateCopying}, p.State)
 		}
 		all[name] = database.Observed{Status: s, Task: p.Task, Lease: p.lease}
 	}
