@@ -43,13 +43,15 @@ func (t *target) await(
 	begin := time.Now()
 	progressAt := begin
 	shown := map[string]string{} // the last state that was printed, by member
+	meters := make([]copyMeter, len(started))
 	for {
 		status, err := t.Find(ctx, t.db.Name())
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range started {
-			if t.showProgress(name, status.Member(name), shown) {
+		for i, name := range started {
+			m := status.Member(name)
+			if t.showNews(name, m, shown) || t.isWorking(ctx, m, &meters[i]) {
 				progressAt = time.Now()
 			}
 		}
@@ -87,24 +89,32 @@ func (t *target) await(
 	}
 }
 
-// showProgress prints the state of a member if it is news, and reports whether the member makes progress.
-func (t *target) showProgress(name string, m *databasepb.MemberStatus, shown map[string]string) bool {
+// showNews prints the state of a member if it is news, and reports whether it is.
+func (t *target) showNews(name string, m *databasepb.MemberStatus, shown map[string]string) bool {
 	text := cmp.Or(m.GetRole().Text(), m.GetState())
 	isNews := text != shown[name] && (m.GetBusy() || hasRole(m))
 	if isNews {
 		t.printf("%s: %s", name, text)
 		shown[name] = text
 	}
+	return isNews
+}
+
+// isWorking reports whether a member makes progress although its state stays the same.
+func (t *target) isWorking(ctx context.Context, m *databasepb.MemberStatus, meter *copyMeter) bool {
+	if m.GetState() == database.StateCopying {
+		return meter.hasAdvanced(time.Now(), func() string { return t.measureData(ctx, m) })
+	}
 	// A member that replays an archive reports only that it waits, so being connected must count as progress.
 	restoring := t.db.GetState() == databasepb.State_STATE_CREATING && t.db.GetSpec().GetOrigin() != nil
-	return isNews || m.GetBusy() || restoring && m.GetInstanceId() != ""
+	return m.GetBusy() || restoring && m.GetInstanceId() != ""
 }
 
 // hasRole reports whether a member serves as the primary or as a replica.
 func hasRole(m *databasepb.MemberStatus) bool { return m.GetRole() != databasepb.Role_ROLE_UNSPECIFIED }
 
-// startWait decides how long a job waits for the members that it has started. A replica that cannot reach its primary
-// looks busy forever, so stallLimit does not end that wait.
+// startWait decides how long a job waits for the members that it has started. Apps need not stay down for a last
+// replica that is slow or cut off.
 type startWait struct {
 	before   *databasepb.Status // from before the start
 	names    []string

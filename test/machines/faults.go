@@ -15,10 +15,20 @@ import (
 // CutOneWay drops all packets from one machine and its containers to another, silently, until that is healed or switched
 // off. Datagrams still pass the other way, but TCP works in neither direction.
 func CutOneWay(ctx context.Context, from, to *Machine) error {
+	return to.drop(ctx, "cut off "+from.Name, "-i", "eth0", "-s", from.addr)
+}
+
+// CutContainers drops the packets from other machines to a machine's containers. The machine stays in the swarm.
+func CutContainers(ctx context.Context, m *Machine) error {
+	return m.drop(ctx, "cut off the containers", "-p", "udp", "--dport", "4789")
+}
+
+// drop drops the arriving packets that match these options of iptables, until Heal.
+func (m *Machine) drop(ctx context.Context, purpose string, match ...string) error {
 	// The table "raw" comes before the engine's rules, and before the translation of addresses.
 	const script = `if iptables --wait -t raw -N cuts 2>/dev/null; then iptables --wait -t raw -I PREROUTING -j cuts; fi
-		iptables --wait -t raw -A cuts -i eth0 -s "$1" -j DROP`
-	return to.shell(ctx, "cut off "+from.Name, script, from.addr)
+		iptables --wait -t raw -A cuts "$@" -j DROP`
+	return m.shell(ctx, purpose, script, match...)
 }
 
 // Cut drops all packets between a machine and some others, in both directions. The test itself still reaches all.

@@ -23,18 +23,7 @@ import (
 func TestPostgresGrowsWithItsMachines(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	t.Cleanup(cancel)
-	s := startServers(t, ctx)
-	s.OwnState = true
-	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
-	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "guestbook")
-	must.NoError(t, harness.CopyGuestbook(s.Cluster.WorkDir, "../../examples/guestbook"))
-	change(t, s, `"17"`, `"`+dockerd.PostgresMajor()+`"`)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(s.Cluster.Run(context.Background(), "logs", "-app=db"))
-		}
-	})
-	sees(t, ctx, s, "1 member, on n1", "up")
+	s := startWithOneMember(t, ctx)
 	guest := harness.StartGuest(ctx, "web.localhost", s.Cluster.Nodes...)
 	t.Cleanup(guest.Stop)
 	keepsAll := func(event string) {
@@ -159,4 +148,57 @@ func showsStatus(ctx context.Context, s *machines.Swarm) error {
 	}
 	first, _, _ := strings.Cut(out, "\n")
 	return guide.Shows("$ waypoint database status\n" + regexp.MustCompile(`primary on n\d`).ReplaceAllString(first, "primary on n2"))
+}
+
+// startWithOneMember deploys the guestbook while only the first machine has a runner.
+func startWithOneMember(t *testing.T, ctx context.Context) *machines.Swarm {
+	t.Helper()
+	s := startServers(t, ctx)
+	s.OwnState = true
+	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
+	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "guestbook")
+	must.NoError(t, harness.CopyGuestbook(s.Cluster.WorkDir, "../../examples/guestbook"))
+	change(t, s, `"17"`, `"`+dockerd.PostgresMajor()+`"`)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(s.Cluster.Run(context.Background(), "logs", "-app=db"))
+		}
+	})
+	sees(t, ctx, s, "1 member, on n1", "up")
+	return s
+}
+
+func TestAReplicaThatIsCutOffIsNoticed(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	t.Cleanup(cancel)
+	s := startWithOneMember(t, ctx)
+	startRunners(t, ctx, s)
+	victim := s.Machines[2]
+	must.NoError(t, machines.CutContainers(ctx, victim))
+	t.Log(harness.Prints(t, s.Cluster.Command(ctx, "up"), 1, "waited 5m0s"))
+	must.NoError(t, machines.Heal(ctx, victim))
+	sees(t, ctx, s, "", "up")
+	awaitStatus := func(text string) {
+		t.Helper()
+		within(t, ctx, 3*time.Minute, func() error {
+			if shown, _ := s.Cluster.Run(ctx, "database", "status"); !strings.Contains(shown, text) {
+				return fmt.Errorf("the status lacks %q:\n%s", text, shown)
+			}
+			return nil
+		})
+	}
+	awaitStatus("3 of 3 members")
+
+	member, err := victim.Container(ctx, "label=waypoint.member=db-3")
+	must.NoError(t, err)
+	version, err := victim.Docker(ctx, "exec", member.ID, "patroni", "--version")
+	must.NoError(t, err)
+	if strings.Contains(version, "patroni 3.") {
+		t.Log(`this Patroni does not say whether a replica streams: "make test-current" tests that`)
+		return
+	}
+	must.NoError(t, machines.CutContainers(ctx, victim))
+	awaitStatus("db-3 on n3: not streaming from the primary")
+	must.NoError(t, machines.Heal(ctx, victim))
+	awaitStatus("3 of 3 members")
 }
