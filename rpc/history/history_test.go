@@ -357,6 +357,16 @@ func TestALostVolumeGetsItsLastPointOnAMachineThatIsUp(t *testing.T) {
 	if until := plan.GetJobs()[0].GetJournalUntil(); until != nil {
 		t.Errorf("a backup that the user has named needs the journal up to %v", until)
 	}
+
+	for rule, want := range map[string]string{"name == c": "c", "name == a": "b"} {
+		placed := proto.CloneOf(d)
+		placed.Demands = &deploymentpb.Demands{Placement: []string{rule}}
+		rpctest.Put(s.Fixture, placed)
+		plan = s.wants(&historypb.PlanRequest{Target: "data"}, "BASE: VOLUME_RESTORE")
+		if host := plan.GetJobs()[0].GetTarget().GetHost(); host != want {
+			t.Errorf("with the placement %q, the job runs on %q, want %q", rule, host, want)
+		}
+	}
 }
 
 func TestAMissingVolumeGetsNoOlderBackupUnasked(t *testing.T) {

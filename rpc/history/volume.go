@@ -14,6 +14,7 @@ import (
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state/handover"
 	"waypoint/internal/filetree"
 )
 
@@ -175,15 +176,17 @@ func (p volumePlanner) newWriter(record *deploymentpb.Volume) string {
 	for _, m := range p.tx.Machines() {
 		hosts = append(hosts, m.GetName())
 	}
-	for _, host := range hosts {
-		m := p.tx.Machine(host)
-		store := m.GetFacts().GetStore()
-		hasStore := len(store.GetKey()) > 0 && store.GetUnsupported() == ""
-		if hasStore && m.GetDownSince() == nil && m.GetDrain() == nil {
-			return host
-		}
+	world := p.tx.CopiesWorld(p.Project, p.Workspace, p.now)
+	hosts = slices.DeleteFunc(hosts, func(host string) bool {
+		isUsable := func(m handover.Machine) bool { return m.Name == host && m.Storable && !m.Down }
+		return !slices.ContainsFunc(world.Machines, isUsable) || p.tx.Drained(host)
+	})
+	if len(hosts) == 0 {
+		return record.Agent()
 	}
-	return record.Agent()
+	// The files come back even if the apps' placement has matched only the lost machines.
+	suitsApps := func(host string) bool { return p.tx.PlacementOf(host).Matches(world.Placement[record.GetId()]) }
+	return hosts[max(slices.IndexFunc(hosts, suitsApps), 0)]
 }
 
 // addFilesJob appends the job that copies files from a backup while the apps run.
