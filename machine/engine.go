@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/hostnet"
 	"waypoint/internal/pace"
 	"waypoint/machine/docker"
+	"waypoint/machine/limits"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	surveyTimeout  = 10 * time.Second
 	// memberMemory is how long a member may be missing from incomplete surveys. It covers a reboot.
 	memberMemory = 10 * time.Minute
+	// firstRepairPause is the least time between two restarts of the engine. It doubles with each restart.
+	firstRepairPause = 2 * time.Minute
 )
 
 // survey is what this machine's Docker engine knows. It is empty if the engine does not answer.
@@ -51,6 +54,33 @@ func (s *Service) watchEngine(ctx context.Context) error {
 			hiddenSubnets: hiddenSubnets(namespaces, hostnet.Routes()),
 			blockedNodes:  failures.findBlocked(ctx, found.ready),
 		})
+	}
+	return ctx.Err()
+}
+
+// repairTunnels restarts an engine that has started containers which other machines can never reach.
+func (s *Service) repairTunnels(ctx context.Context) error {
+	if !limits.IsOwnMachine() {
+		return nil
+	}
+	tunnels := &docker.Tunnels{}
+	pause := firstRepairPause
+	var notBefore time.Time
+	for range pace.Attempts(ctx, surveyInterval) {
+		network, err := tunnels.FindBroken(ctx)
+		if err != nil && !errors.Is(err, docker.ErrStopped) {
+			s.cfg.Logger.Debug("failed to check the swarm's networks", "error", err)
+		}
+		if network == "" || time.Now().Before(notBefore) {
+			continue
+		}
+		s.cfg.Logger.Warn("restarting Docker, which has started containers that other machines cannot reach",
+			"network", network)
+		if err := docker.Restart(ctx); err != nil {
+			s.cfg.Logger.Error(`failed to restart Docker: run "waypoint machine reboot" for this machine`, "error", err)
+		}
+		notBefore = time.Now().Add(pause)
+		pause *= 2
 	}
 	return ctx.Err()
 }

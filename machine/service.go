@@ -179,7 +179,8 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
-		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.engine.run, s.packages.Run, s.cfg.Volumes.Run)
+		s.watchContacts, s.syncImages, s.repairTunnels, s.reaper.Run, s.guard.Run, s.engine.run, s.packages.Run,
+		s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	"waypoint/machine/deadconn"
@@ -89,18 +90,25 @@ func (o *Overlays) refresh(ctx context.Context) error {
 
 // overlaysOf returns the joined IDs of a container's endpoints in the swarm's networks, and those networks' subnets.
 func overlaysOf(c container.Summary) (endpoints string, subnets []netip.Prefix) {
-	if c.NetworkSettings == nil {
-		return "", nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
-		endpoint := c.NetworkSettings.Networks[name]
-		if endpoint == nil || len(endpoint.NetworkID) != swarmIDLength || name == ingress {
-			continue
-		}
+	for _, endpoint := range overlayEndpoints(c) {
 		endpoints += endpoint.EndpointID
 		subnets = append(subnets,
 			netip.PrefixFrom(endpoint.IPAddress, endpoint.IPPrefixLen).Masked(),
 			netip.PrefixFrom(endpoint.GlobalIPv6Address, endpoint.GlobalIPv6PrefixLen).Masked())
 	}
 	return endpoints, slices.DeleteFunc(subnets, func(subnet netip.Prefix) bool { return !subnet.IsValid() })
+}
+
+// overlayEndpoints returns a container's endpoints in the swarm's networks, in the order of the networks' names.
+func overlayEndpoints(c container.Summary) (endpoints []*network.EndpointSettings) {
+	if c.NetworkSettings == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
+		endpoint := c.NetworkSettings.Networks[name]
+		if endpoint != nil && len(endpoint.NetworkID) == swarmIDLength && name != ingress {
+			endpoints = append(endpoints, endpoint)
+		}
+	}
+	return endpoints
 }
