@@ -4,10 +4,22 @@ backups=/waypoint/backups
 fetched=$volume/fetched # WAL that a restore has downloaded ahead
 export PGBACKREST_CONFIG=$config/pgbackrest.conf PGBACKREST_STANZA=db
 
+# pin_config gives the rest of this action a copy of the configuration that never changes. Each worker of pgBackRest reads that
+# file anew. After a move to another store, it would put files there before the stanza exists, which then can never be created.
+# The copy stays, because archiving goes on in the background.
+pin_config() {
+	local text copy
+	text=$(<$config/pgbackrest.conf)
+	copy=$config/pgbackrest-$(echo "$text" | sha256sum | cut -c1-16).conf
+	[[ -e $copy ]] || (umask 077 && echo "$text" >"$copy.$$" && mv "$copy.$$" "$copy") || return 0 # the disk may be full
+	PGBACKREST_CONFIG=$copy
+}
+
 # backup full|diff [PATH [HOURS]] expires the backups that no time within those hours needs.
 backup() {
 	local inherited=0 days
 	await_store "${2:-}"
+	pin_config
 	days=$(kept_days)
 	if [[ -n ${3:-} ]]; then
 		days=$((($3 + 23) / 24))
@@ -42,6 +54,7 @@ archive_inherited() {
 # after such a gap can be restored until the next backup, so it is noted for "archiving".
 archive() {
 	local code=0 histories=("$data"/pg_wal/*.history)
+	pin_config
 	pgbackrest archive-push "$1" 2>$config/archive.log || code=$? # not a pipe, which its background process would hold
 	# Code 45: the archive has another file of that name. A member keeps the unfinished last segment of each earlier timeline, and
 	# offers it before it removes it. No restore needs that, and it would block all later ones.
