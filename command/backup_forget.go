@@ -18,7 +18,7 @@ func backupForgetCommand() *cli.Command {
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Give up backups that are no longer needed",
+		Synopsis: "Give up backups in the bucket",
 		Args:     "[ID...]",
 		Help: `Old backups thin out by themselves, except for those of a destroyed workspace or an earlier cluster or key,
 and the last one with each app, volume and database. "waypoint backup list" shows their IDs.

@@ -221,7 +221,8 @@ func checkpointsForget(o *op, c *commandpb.CheckpointsForget) (*commandpb.Result
 func checkForgettable(o *op, id string, all []string) error {
 	c := o.Checkpoint(id)
 	if c.GetSavedAt() == nil {
-		return errs.New(errs.NotFound, `there is no backup %q: see "waypoint backup list"`, id)
+		return errs.New(errs.NotFound, `the bucket has no backup %q, and those on the machines expire by themselves: `+
+			`see the column PLACE of "waypoint backup list"`, id)
 	}
 	b := o.WorkspaceBackup(c.GetProject(), c.GetWorkspace())
 	staysBehind := func(other *checkpointpb.Checkpoint) bool {

@@ -54,4 +54,5 @@ func TestAVolumeNeedsNoBlockToReachTheClustersBucket(t *testing.T) {
 	u.sees(true, "", "up")
 	newest := u.backsUp("Left out: volume uploads (backup = false)")
 	u.sees(false, "is the newest of its workspace", "backup", "forget", "-auto-approve", newest)
+	u.sees(false, "the bucket has no backup", "backup", "forget", "-auto-approve", "unknown")
 }
