@@ -17,7 +17,7 @@ waypoint backup now -json | has location manifestAt problem workspaces
 waypoint backup restore -json -as=scripted | has job output outputOffset attempt heartbeat
 waypoint workspace destroy -confirm=scripted scripted
 waypoint backup test -json | has job output outputOffset attempt heartbeat
-oldest=$(waypoint backup list | awk 'END { print $1 }')
+oldest=$(waypoint backup list -json | jq -r '.checkpoints[0].id')
 waypoint backup forget -json -auto-approve "$oldest" | has unused
 
 waypoint volume create -json data | has job output outputOffset attempt heartbeat
