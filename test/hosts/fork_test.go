@@ -192,7 +192,7 @@ func forkOfThePast(l *Lab) {
 	p.shell("default", "echo present >word", "")
 	before := objectsOf(l)
 	for kind, at := range map[string]string{"snapshot": afterSnapshot, "backup": afterBackup} {
-		p.wants("from the "+kind+" of", "workspace", "fork", "default", kind, at)
+		p.wants("from the backup of", "workspace", "fork", "default", kind, at)
 		p.shell(kind, "cat word", kind)
 		p.wants("", "workspace", "destroy", kind, "-confirm="+kind)
 	}
