@@ -91,7 +91,8 @@ const (
 
 // These actions of Script run on the primary, for the journal. An engine with Traits.Snapshots lacks them.
 const (
-	// ActionPeek prints the timeline in hex, the LSN, and a word that changes when a transaction that has written ends.
+	// ActionPeek prints the timeline in hex, the LSN, a word that changes when a transaction that has written ends,
+	// and the size of a WAL segment in bytes.
 	ActionPeek = "peek"
 	// ActionSwitchWAL ends the segment of WAL, and waits until the archive has it.
 	ActionSwitchWAL = "switch-wal"

@@ -23,7 +23,7 @@ position() {
 # peek reads the snapshot before the LSN, so the LSN follows each commit that the snapshot shows.
 peek() {
 	sql --field-separator=' ' --command='SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8), pg_current_wal_insert_lsn(),
-		md5(txid_current_snapshot()::text)'
+		md5(txid_current_snapshot()::text), bytes_per_wal_segment FROM pg_control_init()'
 }
 
 # switch_wal first writes a record at which a recovery to the last position can stop. That record belongs to no transaction, so

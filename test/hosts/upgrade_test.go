@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -62,8 +63,29 @@ func TestUpgradeKeepsBackupsOfBlocks(t *testing.T) {
 	live := deployNotes(l, "notes", "", `backup { volume = "data" }`)
 	visitAll(l, live)()
 	backedUp := backUpWithBlocks(l)
+	// Each minute, the end of a WAL segment of 16 MiB pauses writes for longer than the upgrade may.
+	alterSystem(l, "SET archive_timeout = 0")
 	upgradeAndLosePower(l, "0.3", live)
+	alterSystem(l, "RESET archive_timeout")
 	restoreAfterUpgrade(l, live, backedUp)
+	wantLargeSegmentsSpared(l)
+}
+
+// alterSystem changes a parameter in all members of the guestbook's database.
+func alterSystem(l *Lab, change string) {
+	const script = `docker exec $(docker ps --quiet --filter='name=guestbook-db-[0-9]') psql --host=/tmp --username=postgres \
+		--set=ON_ERROR_STOP=1 --command='ALTER SYSTEM %s' --command='SELECT pg_reload_conf()'`
+	for _, m := range l.Machines {
+		m.Run(fmt.Sprintf(script, change))
+	}
+}
+
+// wantLargeSegmentsSpared checks that the journal lets the guestbook's database fall behind, says so, and catches up.
+func wantLargeSegmentsSpared(l *Lab) {
+	stop := l.Visit()
+	l.Until(2*time.Minute, func() error { return l.wantOutput("archived only once a minute", "backup", "status") })
+	awaitJournals(l, &site{project: "guestbook"})
+	stop().WantNoLoss(l.t)
 }
 
 // startWith starts a lab, and lets an earlier release set up its machines.

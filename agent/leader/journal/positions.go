@@ -18,8 +18,19 @@ import (
 	"waypoint/internal/task"
 )
 
-// actionLimit keeps a database that does not answer from holding up the volumes.
-const actionLimit = 6 * time.Second
+const (
+	// actionLimit keeps a database that does not answer from holding up the volumes.
+	actionLimit = 6 * time.Second
+	// largeSegment is the size of WAL segments in the databases of release 0.3 and earlier. When a segment ends, commits
+	// wait until the replica has its unused rest. At this size, that can take half of the time between two entries.
+	largeSegment = 16 << 20
+	// largeSegmentLife is the least time between the ends of two such segments. The next entry then comes just before
+	// PostgreSQL's archive_timeout of a minute would end the segment.
+	largeSegmentLife = 50 * time.Second
+)
+
+var errLargeSegments = errors.New("it is archived only once a minute until its next major upgrade, " +
+	"because commits wait for its large WAL segments")
 
 // positions follows the PostgreSQL databases of a workspace. An entry gets only positions that the archives reach, so
 // a database that is behind keeps its last one.
@@ -34,6 +45,7 @@ type position struct {
 	// archived is nil until the archive is known to reach a position. Read is that of the next entry, if it is another.
 	archived, read *reading
 	failure        error
+	switchedAt     time.Time // when it was last asked to end a segment
 }
 
 // reading is the output of database.ActionPeek.
@@ -51,6 +63,7 @@ func (p *positions) read(ctx context.Context, tx *state.Tx, ref state.WorkspaceR
 		next := &position{id: db.GetId(), name: db.Name()}
 		if at := slices.IndexFunc(known, func(other *position) bool { return other.id == next.id }); at >= 0 {
 			next.archived = known[at].archived
+			next.switchedAt = known[at].switchedAt
 		}
 		p.all = append(p.all, next)
 		asking.Go(func() { next.failure = next.peek(ctx, p.task, members.Status(tx, db, p.task.cfg.Now())) })
@@ -74,18 +87,22 @@ func (p *position) peek(ctx context.Context, t *Task, status *databasepb.Status)
 	if err != nil {
 		return err
 	}
-	var high, low uint32
-	if _, err := fmt.Sscanf(output, "%X %X/%X %s", &now.Timeline, &high, &low, &now.transactions); err != nil {
+	var high, low, segmentSize uint32
+	if _, err := fmt.Sscanf(output, "%X %X/%X %s %d", &now.Timeline, &high, &low, &now.transactions, &segmentSize); err != nil {
 		return fmt.Errorf("its position cannot be read: %w", err)
 	}
 	now.Lsn = fmt.Sprintf("%X/%X", high, low)
 	if now.GetTimeline() > backups.GetTimeline() {
 		return errors.New("its archive waits for a backup")
 	}
-	if p.archived.hasRowsOf(now) {
+	isSwitchCostly := segmentSize >= largeSegment && len(status.GetMembers()) > 1
+	switch {
+	case p.archived.hasRowsOf(now):
 		now.Lsn = p.archived.GetLsn()
 		p.archived = now
-	} else {
+	case isSwitchCostly && t.cfg.Now().Sub(p.switchedAt) < largeSegmentLife:
+		return errLargeSegments
+	default:
 		p.read = now
 	}
 	return nil
@@ -110,6 +127,7 @@ func (p *positions) archive(ctx context.Context) {
 		if db.read == nil {
 			continue
 		}
+		db.switchedAt = p.task.cfg.Now()
 		switching.Go(func() {
 			_, db.failure = db.run(ctx, p.task, database.ActionSwitchWAL)
 			if db.failure == nil {

@@ -3,6 +3,7 @@ package journal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,16 @@ import (
 	"waypoint/database"
 )
 
+// statusWith describes a database with a backup, whose first member is its primary.
+func statusWith(members int) *databasepb.Status {
+	primary := &databasepb.MemberStatus{Role: databasepb.Role_ROLE_PRIMARY, InstanceId: "i"}
+	others := slices.Repeat([]*databasepb.MemberStatus{{}}, members-1)
+	return &databasepb.Status{
+		Database: &databasepb.Database{Backups: &databasepb.Backups{FullAt: timestamppb.Now(), Timeline: 1}},
+		Members:  slices.Insert(others, 0, primary),
+	}
+}
+
 func TestAnEntryHasOnlyPositionsThatTheArchiveReaches(t *testing.T) {
 	var peeked string
 	var archiving error
@@ -21,14 +32,11 @@ func TestAnEntryHasOnlyPositionsThatTheArchiveReaches(t *testing.T) {
 	run := func(_ context.Context, _, action string) (string, error) {
 		actions = append(actions, action)
 		if action == database.ActionPeek {
-			return peeked, nil
+			return peeked + " 1048576", nil
 		}
 		return "", archiving
 	}
-	status := &databasepb.Status{
-		Database: &databasepb.Database{Backups: &databasepb.Backups{FullAt: timestamppb.Now(), Timeline: 1}},
-		Members:  []*databasepb.MemberStatus{{Role: databasepb.Role_ROLE_PRIMARY, InstanceId: "i"}},
-	}
+	status := statusWith(3)
 	db := &position{id: "id", name: "db"}
 	all := positions{task: New(Config{RunAction: run, Now: time.Now}), all: []*position{db}}
 	for _, step := range []struct {
@@ -50,6 +58,44 @@ func TestAnEntryHasOnlyPositionsThatTheArchiveReaches(t *testing.T) {
 		lsn, inexact := all.archived()[0].GetLsn(), strings.Join(all.inexact(1), "")
 		if slices.Contains(actions, database.ActionSwitchWAL) != step.switches || lsn != step.lsn || !strings.Contains(inexact, step.inexact) {
 			t.Errorf("%s: the actions %q give the position %s, which is inexact because %s", step.name, actions, lsn, inexact)
+		}
+	}
+}
+
+func TestLargeSegmentsEndOnlyOnceAMinute(t *testing.T) {
+	const entries, spacing = 18, 9500 * time.Millisecond
+	for _, c := range []struct {
+		name                string
+		segmentMiB, members int
+		archiving           error
+		switches            int
+	}{
+		{"a database of release 0.4", 4, 3, nil, entries},
+		{"a database of release 0.3", 16, 3, nil, 3},
+		{"one whose archive is behind", 16, 3, errors.New("late"), 3},
+		{"one without a replica", 16, 1, nil, entries},
+	} {
+		now := time.Now()
+		switches := 0
+		run := func(_ context.Context, _, action string) (string, error) {
+			if action == database.ActionPeek {
+				return fmt.Sprintf("1 0/100 %d %d", now.Unix(), c.segmentMiB<<20), nil
+			}
+			switches++
+			return "", c.archiving
+		}
+		db := &position{id: "id", name: "db"}
+		all := positions{task: New(Config{RunAction: run, Now: func() time.Time { return now }}), all: []*position{db}}
+		for range entries {
+			db.failure = db.peek(t.Context(), all.task, statusWith(c.members))
+			all.archive(t.Context())
+			now = now.Add(spacing)
+		}
+		if switches != c.switches {
+			t.Errorf("%s has ended %d segments, want %d", c.name, switches, c.switches)
+		}
+		if isBehind := c.switches < entries; strings.Contains(all.failure(), "once a minute") != isBehind {
+			t.Errorf("%s has the note %q", c.name, all.failure())
 		}
 	}
 }
