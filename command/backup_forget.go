@@ -35,7 +35,7 @@ The command names the folders of the bucket that only these backups needed. Dele
 			if gone {
 				count = "the parts of backups that are gone from the bucket"
 			}
-			if err := approve.Confirm(env, "A forgotten backup cannot be restored. Forget "+count+"?"); err != nil {
+			if err := approve.Confirm(env, "A forgotten backup cannot be restored from the bucket. Forget "+count+"?"); err != nil {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
