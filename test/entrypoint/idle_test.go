@@ -38,7 +38,9 @@ func TestIdle(t *testing.T) {
 	d := deploy(t)
 	n := newNetwork(t, "")
 	open(t, n.listen("127.0.0.1"+port), forward(d.s.addr, 0))
-	p := start(t, launch{network: n, env: d.env("127.0.0.1" + port)}, "sleep", "600")
+	// A child that has started before its configuration came would be restarted during the trace.
+	env := d.env("127.0.0.1"+port, "WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG=1")
+	p := start(t, launch{network: n, env: env}, "sleep", "600")
 	d.instance()
 	child := p.runs("sleep")
 	path := filepath.Join(t.TempDir(), "trace")
