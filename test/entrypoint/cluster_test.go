@@ -130,6 +130,12 @@ func (d *deployment) env(addr string, more ...string) []string {
 	}, more...)
 }
 
+// patientEnv is env for the server's own address, without the time limit for the configuration. On a busy machine, the
+// child would otherwise start without its configuration, and be restarted during the test.
+func (d *deployment) patientEnv(more ...string) []string {
+	return append(d.env(d.s.addr, "WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG=1"), more...)
+}
+
 func (d *deployment) set(name, value string) {
 	d.t.Helper()
 	_, err := configpb.NewConfigClient(d.s.Conn()).Set(within(d.t, time.Minute), &configpb.SetRequest{

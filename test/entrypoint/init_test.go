@@ -68,7 +68,7 @@ func TestInitSurroundings(t *testing.T) {
 			began := time.Now()
 			d := deploy(t)
 			l := row.launch
-			l.env = d.env(d.s.addr)
+			l.env = d.patientEnv()
 			p := start(t, l, built.child, "say", fmt.Sprint(childExitCode))
 			d.awaitLog("\nready\n")
 			if log := d.logs(); !strings.Contains(log, fmt.Sprintf("%q", d.greeting)) {
@@ -122,7 +122,7 @@ func TestInitWithBlockedOutput(t *testing.T) {
 	alone, without := flood(launch{bare: true}, built.child, "flood")
 	must.NoError(t, alone.cmd.Process.Kill())
 	d := deploy(t)
-	p, with := flood(launch{env: d.env(d.s.addr, "WAYPOINT_ENTRYPOINT_GRACE=1s")}, built.child, "flood")
+	p, with := flood(launch{env: d.patientEnv("WAYPOINT_ENTRYPOINT_GRACE=1s")}, built.child, "flood")
 	t.Logf("held back after %d KiB alone, after %d KiB under the entrypoint", without, with)
 	if with < without || with > without+2*pipe {
 		t.Errorf("held back after %d KiB, want %d and at most two pipes more", with, without)
@@ -151,7 +151,7 @@ func writesOutput(pid int) bool {
 func TestInitLosesNoExitStatus(t *testing.T) {
 	const sessions, atATime = 128, 32
 	d := deploy(t)
-	p := start(t, launch{env: d.env(d.s.addr)}, "sh", "-c", orphans)
+	p := start(t, launch{env: d.patientEnv()}, "sh", "-c", orphans)
 	instance := d.instance().GetId()
 	began := time.Now()
 	next := make(chan int)

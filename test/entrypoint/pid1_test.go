@@ -145,7 +145,7 @@ func TestPID1HasConfigurationLogsAndExec(t *testing.T) {
 
 func TestPID1ThatFailsAtOnceIsReported(t *testing.T) {
 	d := deploy(t)
-	c := startInit(t, d.env(d.s.addr), `echo "fatal: /run is read-only" >&2; exit 9`)
+	c := startInit(t, d.patientEnv(), `echo "fatal: /run is read-only" >&2; exit 9`)
 	if code := c.code(); code != 9 || !strings.Contains(c.err.String(), "/run is read-only") {
 		t.Errorf("exit status %d, output %q", code, c.err.String())
 	}
@@ -159,7 +159,7 @@ func TestPID1ThatFailsAtOnceIsReported(t *testing.T) {
 func TestPID1ThatKillsAllProcessesIsReported(t *testing.T) {
 	t.Parallel()
 	d := deploy(t)
-	c := startInit(t, d.env(d.s.addr, envRestarted), `set -e
+	c := startInit(t, d.patientEnv(envRestarted), `set -e
 		mount -t tmpfs tmpfs /run; mkdir /run/s6-linux-init-container-results
 		echo 5 >/run/s6-linux-init-container-results/exitcode
 		trap 'exit 102' TERM
@@ -178,7 +178,7 @@ func TestPID1ThatKillsAllProcessesIsReported(t *testing.T) {
 func TestPID1RestartsByExiting(t *testing.T) {
 	t.Parallel()
 	d := deploy(t)
-	c := startInit(t, d.env(d.s.addr, envRestarted), runS6)
+	c := startInit(t, d.patientEnv(envRestarted), runS6)
 	d.awaitLog("service has")
 	d.set("GREETING", "new")
 	if code := c.code(); code != 0 {
@@ -192,7 +192,7 @@ func TestPID1RestartsByExiting(t *testing.T) {
 func TestPID1StaysIfNobodyWouldStartItAgain(t *testing.T) {
 	t.Parallel()
 	d := deploy(t)
-	c := startInit(t, d.env(d.s.addr), runS6)
+	c := startInit(t, d.patientEnv(), runS6)
 	d.awaitLog("service has")
 	d.set("GREETING", "new")
 	d.awaitLog("cannot be restarted from inside its container")
@@ -204,7 +204,7 @@ func TestPID1StaysIfNobodyWouldStartItAgain(t *testing.T) {
 func TestPID1OutlivesItsSidecar(t *testing.T) {
 	t.Parallel()
 	d := deploy(t)
-	c := startInit(t, d.env(d.s.addr, envRestarted), runS6)
+	c := startInit(t, d.patientEnv(envRestarted), runS6)
 	d.awaitLog("service has")
 	eventually(t, "the start", func() bool { return d.instance().GetChildPid() == 1 })
 	before := d.instance()
@@ -264,7 +264,7 @@ func TestPID1ExitsAtASignalBeforeItStarts(t *testing.T) {
 
 func TestPID1CanBeAnyCommand(t *testing.T) {
 	d := deploy(t)
-	env := d.env(d.s.addr, "WAYPOINT_ENTRYPOINT_YIELD=1")
+	env := d.patientEnv("WAYPOINT_ENTRYPOINT_YIELD=1")
 	p := start(t, launch{wrap: asPID1(), env: env}, "sh", "-c", `echo $$ "$GREETING"`)
 	if code := p.code(); code != 0 || p.out.String() != "1 "+d.greeting+"\n" {
 		t.Errorf("exit status %d, output %q", code, p.out.String())

@@ -35,8 +35,8 @@ func TestSecretsAreHidden(t *testing.T) {
 		name string
 		env  []string
 	}{
-		{"token in the environment", d.env(d.s.addr)},
-		{"token in a file", append(d.env(d.s.addr)[:3:3], "WAYPOINT_ENTRYPOINT_TOKEN_FILE="+path)},
+		{"token in the environment", d.patientEnv()},
+		{"token in a file", d.patientEnv("WAYPOINT_ENTRYPOINT_TOKEN=", "WAYPOINT_ENTRYPOINT_TOKEN_FILE="+path)},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			user := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}

@@ -73,7 +73,7 @@ func TestExitStatusesOfAStoppedChild(t *testing.T) {
 				env := []string{"WAYPOINT_ENTRYPOINT_GRACE=2s"}
 				if attached {
 					d := deploy(t)
-					env = append(env, d.env(d.s.addr)...)
+					env = append(env, d.patientEnv()...)
 				}
 				p := start(t, launch{env: env}, row.argv...)
 				p.waitForStdout("ready")
