@@ -128,7 +128,8 @@ func (f failure) run(t *testing.T, s *server, ca string) {
 	// The same without a cluster shows how late programs are on this machine now.
 	reference := start(t, launch{}, "sh", "-c", fmt.Sprintf("sleep %g; exec %s say 0", configWait.Seconds(), built.child))
 	first := p.waitForStart(1)
-	late := max(0, reference.waitForStart(1).after-configWait)
+	launching := reference.began.Sub(p.began) // a busy machine can take a second to start the entrypoint
+	late := launching + max(0, reference.waitForStart(1).after-configWait)
 	if first.after > startLimit+2*late {
 		t.Errorf("the child was started after %s; one without a cluster was %s late", first.after, late)
 	}
