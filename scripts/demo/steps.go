@@ -189,6 +189,10 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 	if err := writes.Await(ctx, 20, time.Minute); err != nil {
 		return nil, err
 	}
+	termBefore, err := d.cluster.Term(ctx)
+	if err != nil {
+		return nil, err
+	}
 	d.logs.Forget()
 	if err := disturb(); err != nil {
 		return nil, err
@@ -200,7 +204,7 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 		return nil, fmt.Errorf("logs stopped: %w", err)
 	}
 	writes.Stop()
-	if err := d.checkWrites(writes.Result()); err != nil {
+	if err := d.checkWrites(ctx, writes, termBefore); err != nil {
 		return nil, err
 	}
 	if missing := d.logs.Missing(); missing != "" {
@@ -210,12 +214,27 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 	return shell, nil
 }
 
-func (d *demo) checkWrites(gap time.Duration, failed int, last error) error {
+// pausePerElection is how long writes may wait for one election.
+const pausePerElection = 2 * time.Second
+
+// checkWrites checks that no write has failed or waited too long. An election can end without a winner, and Raft then
+// holds a second one in the next term.
+func (d *demo) checkWrites(ctx context.Context, writes *harness.Writer, termBefore uint64) error {
+	gap, failed, last := writes.Result()
 	if failed > 0 {
 		return fmt.Errorf("%d writes failed: %w", failed, last)
 	}
-	if gap > 2*time.Second {
-		return fmt.Errorf("writes paused for %.2f s, more than 2 s", gap.Seconds())
+	term, err := d.cluster.Term(ctx)
+	if err != nil {
+		return err
+	}
+	limit := pausePerElection
+	if term > termBefore+1 {
+		d.out.say("The cluster has held %d elections.", term-termBefore)
+		limit += pausePerElection
+	}
+	if gap > limit {
+		return fmt.Errorf("writes paused for %.2f s, more than %.0f s", gap.Seconds(), limit.Seconds())
 	}
 	d.out.passed("no write failed; the longest pause between two writes was %.2f s", gap.Seconds())
 	return nil
