@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"waypoint/api/clusterpb"
 )
 
 func TestAWorkerBecomesAManagerWithoutTheMachineThatItHasJoined(t *testing.T) {
@@ -16,9 +18,14 @@ func TestAWorkerBecomesAManagerWithoutTheMachineThatItHasJoined(t *testing.T) {
 
 	// An engine joins through the manager with the lowest address.
 	l.Waypoint("machine", "remove", "a", approve)
-	l.Machine("b").Run("docker node promote d")
+
+	// Of two servers, only the voter manages the swarm.
+	var cluster clusterpb.MembersResponse
+	readJSON(l, &cluster, "operator", "members")
+	manager := l.Machine(clusterpb.OnlyVoter(cluster.GetMembers()).GetNode().GetName())
+	manager.Run("docker node promote d")
 	l.Until(time.Minute, func() error {
-		status, err := l.Machine("b").Try(`docker node ls --filter name=d --format '{{.ManagerStatus}}'`)
+		status, err := manager.Try(`docker node ls --filter name=d --format '{{.ManagerStatus}}'`)
 		if err == nil && status != "Reachable" {
 			err = fmt.Errorf("as a manager, d is %q", status)
 		}
