@@ -55,6 +55,9 @@ func check(path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+	if err := db.View(checkPages); err != nil {
+		return err
+	}
 	return db.View(walk)
 }
 
@@ -104,7 +107,7 @@ func checkMeta(path string) error {
 	return nil
 }
 
-// walk reads every key and value and checks their order.
+// walk reads every key and value and checks their order, also in small buckets, which have no pages of their own.
 func walk(tx *bbolt.Tx) error {
 	sum := crc32.NewIEEE()
 	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
