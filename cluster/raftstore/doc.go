@@ -44,6 +44,7 @@
 // In wal, the loss of the last batch alone is not detected, because it looks like an interrupted
 // write. Neither is the loss of several last batches, back to the index in raft.db, if no complete entry
 // of a later batch is left. In bolt, it is not detected if the disk lost all pages of a whole
-// transaction. In both kinds, wrong bytes in the key under which raft.db has a term or a vote are
+// transaction, or if the last page of a level counts too few keys, which hides the newest entries.
+// In both kinds, wrong bytes in the key under which raft.db has a term or a vote are
 // not detected, nor files that were all replaced by older copies.
 package raftstore
