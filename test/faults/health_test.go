@@ -41,6 +41,9 @@ func (w *testbed) healthy(ctx context.Context) error {
 				return err
 			}
 		}
+	}
+	// Only now is there a quorum, if the disks of two nodes have failed.
+	for _, n := range w.members() {
 		if err := w.answers(ctx, n); err != nil {
 			return err
 		}
