@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"waypoint/api/clusterpb"
 	"waypoint/test/harness"
 )
 
@@ -189,7 +190,7 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 	if err := writes.Await(ctx, 20, time.Minute); err != nil {
 		return nil, err
 	}
-	termBefore, err := d.cluster.Term(ctx)
+	termBefore, err := d.raftTerm(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -214,6 +215,13 @@ func (d *demo) underLoad(ctx context.Context, disturb func() error) (_ *harness.
 	return shell, nil
 }
 
+// raftTerm returns Raft's term, which each election raises.
+func (d *demo) raftTerm(ctx context.Context) (uint64, error) {
+	var reply clusterpb.RaftPeersResponse
+	err := d.cluster.Query(ctx, &reply, "operator", "raft", "list-peers")
+	return reply.GetTerm(), err
+}
+
 // pausePerElection is how long writes may wait for one election.
 const pausePerElection = 2 * time.Second
 
@@ -224,7 +232,7 @@ func (d *demo) checkWrites(ctx context.Context, writes *harness.Writer, termBefo
 	if failed > 0 {
 		return fmt.Errorf("%d writes failed: %w", failed, last)
 	}
-	term, err := d.cluster.Term(ctx)
+	term, err := d.raftTerm(ctx)
 	if err != nil {
 		return err
 	}

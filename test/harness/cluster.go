@@ -265,13 +265,6 @@ func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	return c.find(ctx, "leads", (*clusterpb.Member).GetLeader)
 }
 
-// Term returns Raft's term, which each election raises.
-func (c *Cluster) Term(ctx context.Context) (uint64, error) {
-	var reply clusterpb.RaftPeersResponse
-	err := c.Query(ctx, &reply, "operator", "raft", "list-peers")
-	return reply.GetTerm(), err
-}
-
 // NodeByID returns the node of a cluster with an ID.
 func NodeByID(ctx context.Context, c *Cluster, id string) (*Node, error) {
 	return c.find(ctx, "has the ID "+id, func(m *clusterpb.Member) bool { return m.GetNode().GetId() == id })
