@@ -9,11 +9,13 @@ import (
 
 	"waypoint/command"
 	"waypoint/command/cli"
+	"waypoint/internal/grpcpool"
 	"waypoint/internal/memlimit"
 )
 
 func main() {
 	memlimit.Set()
+	grpcpool.Install()
 	env, err := cli.NewEnv()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "Error: start: %v\n", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/agent"
+	"waypoint/internal/grpcpool"
 	"waypoint/test/testcluster"
 )
 
@@ -59,6 +60,7 @@ type usage struct {
 
 // runNodes runs the nodes until its standard input ends.
 func runNodes(dir string) error {
+	grpcpool.Install() // as the program does
 	limits := agent.Config{TokenCalls: tokenCalls, StateLimit: stateLimit}
 	c := &testcluster.Cluster{Dir: dir, Config: limits, Logger: func(name string) hclog.Logger {
 		return hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Error, Output: os.Stderr})
