@@ -29,11 +29,15 @@ import (
 var (
 	mostFiles = flag.Int("files", 100_000, "the files of the largest volume")
 	largeFile = flag.Int("large", 3, "the size of the large file, in GiB")
+	oldFormat = flag.Bool("old-format", false, "make the stores as release 0.4 does, with larger nodes")
 )
 
 // growing returns a running store that grows as that of a machine does.
 func growing(t *testing.T) (*btrfs.Store, btrfs.Config) {
 	cfg := btrfstest.New(t)
+	if *oldFormat {
+		btrfstest.FormatAsReleased(t, cfg)
+	}
 	cfg.Limit = 0
 	store := open(t, cfg)
 	run(t, store)
