@@ -131,7 +131,7 @@ test-current: testall ## as root: test databases, backups and containers with th
 
 .PHONY: test-machines
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
-	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
+	go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
 
 .PHONY: test-operator
 test-operator: export FAULTS_SEED := $(SEED)

@@ -68,10 +68,15 @@ func (r *runner) runSuite(ctx context.Context, s *suite, tests []test) error {
 
 	// A panic or a timeout ends all tests of a package. The next batch has those that had not begun.
 	for len(tests) > 0 {
-		tests, err = r.runBatch(ctx, s, tests, programs)
+		size := len(tests)
+		if s.oneByOne {
+			size = 1
+		}
+		left, err := r.runBatch(ctx, s, tests[:size], programs)
 		if err != nil {
 			return err
 		}
+		tests = slices.Concat(left, tests[size:])
 	}
 	return nil
 }

@@ -21,6 +21,8 @@ type suite struct {
 	tags    string   // build tags, separated by commas
 	prepare []string // the command that installs and builds what the tests need
 	flags   []string // of "go test"
+	// oneByOne gives each test a call of "go test". The timeout of a call counts for all tests of a package together.
+	oneByOne bool
 
 	// list prints a package and a test on each line. Without it, the suite has all tests that need its tags.
 	list []string
@@ -60,6 +62,8 @@ func allSuites() []*suite {
 			list:    []string{"test/kernel/list"},
 		}
 	}
+	hosts := tagged("hosts")
+	hosts.oneByOne = true
 	return []*suite{
 		tagged("compose", "-parallel=4"),
 		tagged("frameworks", "-parallel=2"),
@@ -77,7 +81,7 @@ func allSuites() []*suite {
 		},
 		kernel("6.1"),
 		kernel("6.12"),
-		tagged("hosts"),
+		hosts,
 		tagged("faults", "-p=1"), // Many of these tests measure pauses.
 	}
 }

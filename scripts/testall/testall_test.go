@@ -68,6 +68,18 @@ func TestARunGoesOnAfterEachKindOfFailure(t *testing.T) {
 	}
 }
 
+func TestEachTestOfALongSuiteHasTheWholeTimeout(t *testing.T) {
+	r, tests := sample(t, map[string][]string{"a": {
+		`var deadlines = map[time.Time]bool{}`,
+		`func check(t *testing.T) { at, _ := t.Deadline(); if deadlines[at] { t.Fail() }; deadlines[at] = true }`,
+		`func TestFirst(t *testing.T) { check(t) }`,
+		`func TestSecond(t *testing.T) { check(t) }`,
+	}})
+	tests[0].suite.oneByOne = true
+	must.NoError(t, r.run(t.Context(), tests))
+	wantOutcomes(t, r, tests, passed, passed)
+}
+
 // cancelAt cancels a context when a text is written to it.
 type cancelAt struct {
 	text   string
