@@ -159,7 +159,10 @@ func runVolumeRestore(p *process, s *site) {
 }
 
 func runVolumeRemove(p *process, s *site) {
-	v := choose(p, "volume", s.volumes())
+	removeVolume(p, s, choose(p, "volume", s.volumes()))
+}
+
+func removeVolume(p *process, s *site, v *copiespb.Volume) {
 	ask(p, &commandpb.CopiesRemove{Request: &copiespb.RemoveRequest{Project: project, Id: v.GetId()}})
 	s.giveUp(v.GetName(), content{})
 	s.waysBack = nil

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/historypb"
 	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
+	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 	"waypoint/internal/task"
@@ -122,17 +124,36 @@ func finishOperations(p *process, s *site) {
 		p.reach("the end of an interrupted restore")
 	}
 	if isHalfImported(p.tx, s) {
+		for _, v := range halfFilledVolumes(s) {
+			removeVolume(p, s, v) // The import refuses such a volume, and names this command.
+		}
 		finishImport(p, s)
 		p.reach("the end of an interrupted import")
 	}
 	if fork := p.tx.Fork(project, s.workspace); fork != nil && !fork.GetComplete() {
 		runWorkspaceDestroy(p, s)
 	}
-	for _, v := range s.volumes() {
-		if v.GetFill() != nil { // The restore of a deleted volume was interrupted.
-			runPlan(p, &historypb.PlanRequest{Project: project, Workspace: s.workspace, Target: v.GetName()})
-		}
+	for _, v := range halfFilledVolumes(s) {
+		repeatRestoreOf(p, s, v)
 	}
+}
+
+// halfFilledVolumes returns the deleted volumes whose restore was interrupted.
+func halfFilledVolumes(s *site) []*copiespb.Volume {
+	isFilled := func(v *copiespb.Volume) bool { return v.GetFill() == nil }
+	return slices.DeleteFunc(slices.Clone(s.volumes()), isFilled)
+}
+
+// repeatRestoreOf fills a half-filled volume, or removes it if the bucket has lost its backup in the meantime.
+func repeatRestoreOf(p *process, s *site, v *copiespb.Volume) {
+	request := &historypb.PlanRequest{Project: project, Workspace: s.workspace, Target: v.GetName()}
+	err := try(func() { runPlan(p, request) })
+	isDamaged := func(c *checkpointpb.Checkpoint) bool { return len(c.GetMissing()) > 0 }
+	if errs.Is(err, errs.NotFound) && slices.ContainsFunc(p.tx.Checkpoints(project, s.workspace), isDamaged) {
+		removeVolume(p, s, v)
+		return
+	}
+	check(err)
 }
 
 // awaitBackupOf waits until the schedule has saved all that a site has now.
