@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
 )
@@ -151,8 +153,20 @@ func (s *survey) serversToDial(from *facts) (nodes []*clusterpb.Node) {
 		isOwn := from.Node != nil && from.Node.NodeID == node.GetId()
 		isGone := node.GetName() == s.replacedServer() && s.machineOf(node) == nil
 		if member.GetGossip() == "alive" && !isOwn && !isGone {
-			nodes = append(nodes, node)
+			nodes = append(nodes, s.withPresentAddr(node))
 		}
 	}
 	return nodes
+}
+
+// withPresentAddr returns a server with the address that its own machine gives. The cluster records a new address only
+// some seconds after the server's start.
+func (s *survey) withPresentAddr(node *clusterpb.Node) *clusterpb.Node {
+	f := s.machineOf(node)
+	if f == nil {
+		return node
+	}
+	present := proto.CloneOf(node)
+	present.Addr = cmp.Or(f.data.addresses.Self.Addr, node.GetAddr())
+	return present
 }

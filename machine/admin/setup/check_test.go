@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -115,4 +116,15 @@ func TestMachinesOwnFirewallIsNoProblemUntilItIsOpened(t *testing.T) {
 	s.machines[1].platform.firewall = "ufw"
 	block(s.machines[0], "203.0.113.2")
 	wantEqual(t, len(checkNetwork(s, planOf(t, s), true)), 1)
+}
+
+func TestAServerIsDialedAtANewAddressThatTheClusterLacks(t *testing.T) {
+	s := adding(t, "a", "b")
+	s.cluster.node("a").Addr = "198.51.100.1:9701"
+	block(s.machines[0], "198.51.100.1")
+	planOf(t, s)
+
+	block(s.machines[0], "203.0.113.1")
+	_, problems := decide(s)
+	wantText(t, fmt.Sprint(problems), "cannot reach the server a at 203.0.113.1:9701")
 }
