@@ -112,14 +112,12 @@ func whyUnlisted(ctx context.Context, cc cli.Conn, v *copiespb.Volume) (string, 
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return "", fmt.Errorf("look up project %s: %w", v.GetProject(), err)
 	}
-	remove := fmt.Sprintf(`"waypoint volume remove -project=%s %s"`, v.GetProject(), v.GetId())
 	switch {
 	case err != nil || v.GetProjectGeneration() != reply.GetPredecessor().NextGeneration():
 		return fmt.Sprintf(`its project was destroyed. Use it with "waypoint project apply %s -inherit=volumes", `+
-			"or delete it with %s", v.GetProject(), remove), nil
+			"or delete it with %q", v.GetProject(), v.RemoveCommand()), nil
 	case v.GetFill() != nil:
-		return fmt.Sprintf(`it is being filled from %s. If no "waypoint up" is running, run one to finish that, `+
-			"or give it up with %s", v.GetFill().GetSource(), remove), nil
+		return "it " + v.DescribeFill(), nil
 	}
 	return "no deployment with this volume has succeeded yet", nil
 }

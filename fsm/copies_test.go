@@ -295,6 +295,18 @@ func TestNothingStartsOnThePlainVolumeAfterItsConversion(t *testing.T) {
 	m.refused(errs.Conflict, m.deployVolume("plain", "shop", "default", "shop_data", "a"))
 }
 
+func TestAHalfFilledVolumeIsRefusedWithItsWayOut(t *testing.T) {
+	for version, want := range map[uint32]string{
+		6: `volume half is still getting its files from the plain volume: wait for that, or finish it with "waypoint up"`,
+		7: `or repeat that. To give the volume up, run "waypoint volume remove -project=shop half"`,
+	} {
+		m := storesAtVersion(t, version)
+		m.ok(m.provide("half", &copiespb.ProvideRequest{Writer: "a", FillSource: "files"}))
+		move := &copiespb.MoveRequest{Project: "shop", Workspace: "default", Name: "half"}
+		m.refusedWith(want, m.do(&commandpb.CopiesMove{Request: move}))
+	}
+}
+
 func TestAnAbandonedFillIsRemoved(t *testing.T) {
 	m := newStores(t)
 	m.ok(m.provide("data", &copiespb.ProvideRequest{Writer: "a", FillSource: "files"}))

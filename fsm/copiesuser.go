@@ -62,8 +62,8 @@ func namedCopies(tx *state.Tx, project, workspace, name string) (*copiespb.Volum
 		return nil, errs.New(errs.NotFound, "project %s has no volume %q with copies in workspace %s: "+
 			"see \"waypoint volume list\"", project, name, workspace)
 	case v.GetFill() != nil:
-		return nil, errs.New(errs.Conflict, "volume %s is still getting its files from the plain volume: "+
-			"wait for that, or finish it with \"waypoint up\"", name)
+		const before7 = `is still getting its files from the plain volume: wait for that, or finish it with "waypoint up"`
+		return nil, errs.New(errs.Conflict, "volume %s %s", name, tx.Reworded(before7, v.DescribeFill()))
 	}
 	return v, nil
 }

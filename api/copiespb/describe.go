@@ -38,6 +38,18 @@ func (v *Volume) DescribeSize(bytes func(uint64) string) string {
 	return text
 }
 
+// RemoveCommand returns the command that deletes the volume. It gives the ID, because the name may stand for another
+// volume, such as the plain one from which this one is filled.
+func (v *Volume) RemoveCommand() string {
+	return fmt.Sprintf("waypoint volume remove -project=%s %s", v.GetProject(), v.GetId())
+}
+
+// DescribeFill says what holds for a volume that is being filled, and what a user can do. The text lacks its subject.
+func (v *Volume) DescribeFill() string {
+	return fmt.Sprintf("has only a part of its files: wait for the deployment, restore or import that fills it, "+
+		"or repeat that. To give the volume up, run %q", v.RemoveCommand())
+}
+
 // DescribeWriter says which machine writes, and what keeps its apps from running: "a", or "a (moving to b)".
 func (v *Volume) DescribeWriter() string {
 	restoring := v.GetHandover().GetReason() == Handover_REASON_RESTORE

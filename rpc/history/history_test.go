@@ -388,3 +388,15 @@ func TestAMissingVolumeGetsNoOlderBackupUnasked(t *testing.T) {
 		t.Error("without the journal, the plan asks nothing")
 	}
 }
+
+func TestAHalfFilledVolumeWithoutABackupIsNamedAsSuch(t *testing.T) {
+	s := newShop(t)
+	half := proto.CloneOf(s.Store.Read().Copies(s.volumeID))
+	half.Id, half.Name, half.Fill = "HALF", "uploads", &copiespb.Fill{Source: "spare", Pass: 1}
+	rpctest.Put(s.Fixture, half)
+
+	_, err := s.plan(&historypb.PlanRequest{Target: "uploads"})
+	rpctest.WantError(t, err, errs.NotFound, "only a part of its files", `"waypoint volume remove -project=shop HALF"`)
+	_, err = s.plan(&historypb.PlanRequest{Target: "typo"})
+	rpctest.WantError(t, err, errs.NotFound, "no such volume or database")
+}

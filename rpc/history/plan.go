@@ -59,10 +59,19 @@ func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 		}
 		err = databasePlanner{p}.planDatabase(name)
 	default:
-		err = errs.New(errs.NotFound, `workspace %s has no such volume or database as %q, and no backup of one: `+
-			`see "waypoint volume list" and "waypoint database list"`, w.Workspace, name)
+		err = w.errUnknownTarget(name)
 	}
 	return p.plan, err
+}
+
+// errUnknownTarget is the refusal of a name that neither the workspace nor one of its backups has.
+func (w *workspace) errUnknownTarget(name string) error {
+	if v := w.tx.CopiesNamed(w.Project, w.Workspace, name); v.GetFill() != nil {
+		return errs.New(errs.NotFound, "volume %s has only a part of its files, and no backup has them. Unless a job is "+
+			"still filling it, give it up with %q", name, v.RemoveCommand())
+	}
+	return errs.New(errs.NotFound, `workspace %s has no such volume or database as %q, and no backup of one: `+
+		`see "waypoint volume list" and "waypoint database list"`, w.Workspace, name)
 }
 
 func checkRequest(req *historypb.PlanRequest) error {
