@@ -148,8 +148,9 @@ func halfFilledVolumes(s *site) []*copiespb.Volume {
 func repeatRestoreOf(p *process, s *site, v *copiespb.Volume) {
 	request := &historypb.PlanRequest{Project: project, Workspace: s.workspace, Target: v.GetName()}
 	err := try(func() { runPlan(p, request) })
-	isDamaged := func(c *checkpointpb.Checkpoint) bool { return len(c.GetMissing()) > 0 }
-	if errs.Is(err, errs.NotFound) && slices.ContainsFunc(p.tx.Checkpoints(project, s.workspace), isDamaged) {
+	isVolume := func(m *checkpointpb.Missing) bool { return m.GetVolume() == v.GetName() }
+	lacksVolume := func(c *checkpointpb.Checkpoint) bool { return slices.ContainsFunc(c.GetMissing(), isVolume) }
+	if errs.Is(err, errs.NotFound) && slices.ContainsFunc(p.tx.Checkpoints(project, s.workspace), lacksVolume) {
 		removeVolume(p, s, v)
 		return
 	}
