@@ -59,13 +59,13 @@ func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 		}
 		err = databasePlanner{p}.planDatabase(name)
 	default:
-		err = w.errUnknownTarget(name)
+		err = errUnknownTarget(w, name)
 	}
 	return p.plan, err
 }
 
 // errUnknownTarget is the refusal of a name that neither the workspace nor one of its backups has.
-func (w *workspace) errUnknownTarget(name string) error {
+func errUnknownTarget(w *workspace, name string) error {
 	if v := w.tx.CopiesNamed(w.Project, w.Workspace, name); v.GetFill() != nil {
 		return errs.New(errs.NotFound, "volume %s has only a part of its files, and no backup has them. Unless a job is "+
 			"still filling it, give it up with %q", name, v.RemoveCommand())
