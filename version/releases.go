@@ -50,5 +50,12 @@ func Releases() []ReleaseRow {
 			Changes: "With node version 7, the bucket gets a journal. Uploads, backups and drains wait or are refused " +
 				"while a workspace is updated, restored or imported.",
 		},
+		{
+			Name:       "0.6",
+			API:        Span{1, 1},
+			Entrypoint: Span{1, 1},
+			Node:       Span{1, 7},
+			Changes:    "No protocol has changed.",
+		},
 	}, linkedReleases()...)
 }
