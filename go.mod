@@ -2,6 +2,9 @@ module waypoint
 
 go 1.26.0
 
+// Earlier patch releases have known vulnerabilities. They still build Waypoint with GOTOOLCHAIN=local.
+toolchain go1.26.8
+
 // memberlist asks for v0.7.0, which lacks the package "compat" that Raft and both log stores import.
 replace github.com/hashicorp/go-metrics => github.com/hashicorp/go-metrics v0.6.1
 
