@@ -169,6 +169,7 @@ func runAttached(
 		kills.Check() // The app may have outlived the process that was killed.
 		up.ReportUsage(u)
 	}
+	supervised.BeforeStart = sessions.SetPort
 	supervised.Report = func(child *entrypointpb.ChildState) {
 		kills.Check()
 		sessions.SetPort(child.GetPort())

@@ -141,6 +141,9 @@ func (s *supervisor) startProcess(settings *settings) (*Process, error) {
 	if s.cfg.ChoosePort {
 		env, s.port = ChoosePort(env)
 	}
+	if s.cfg.BeforeStart != nil {
+		s.cfg.BeforeStart(s.port)
+	}
 	return s.cfg.Reaper.Start(path, s.cfg.Argv, &os.ProcAttr{
 		Env:   env,
 		Files: []*os.File{s.cfg.Stdin, s.cfg.Stdout, s.cfg.Stderr},

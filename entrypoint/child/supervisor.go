@@ -52,7 +52,9 @@ type Config struct {
 	RequestsDrained  <-chan struct{}
 
 	Report func(*entrypointpb.ChildState) // must not block
-	Log    func(message string)           // must not block
+	// BeforeStart gets the child's port before the child can do anything, which Report does not. It may be nil.
+	BeforeStart func(port uint32)
+	Log         func(message string) // must not block
 }
 
 // Result says how the child ended.
