@@ -162,7 +162,7 @@ func TestHangUpEndsTheJobsOfAShell(t *testing.T) {
 	s, pid := h.shellWithJob()
 	s.send(&execpb.Input{Kind: &execpb.Input_Close{Close: true}})
 	s.exit()
-	wait.For(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
+	wait.Within(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
 }
 
 func TestShellThatEndsLeavesNoJobs(t *testing.T) {
@@ -171,7 +171,7 @@ func TestShellThatEndsLeavesNoJobs(t *testing.T) {
 	s, pid := h.shellWithJob()
 	s.input("exit 3\n")
 	s.wantExit(3)
-	wait.For(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
+	wait.Within(t, testTimeout/2, "the job to end", func() bool { return !alive(pid) })
 }
 
 func TestOutputOfRemainingProcessesEnds(t *testing.T) {

@@ -189,7 +189,7 @@ func TestDeploymentNoticesInstancesThatBecomeReady(t *testing.T) {
 				t.Errorf("the runner has looked %d times", n)
 			}
 			_ = c.Scale(t.Context(), &plugin.ScaleRequest{Deployment: plugin.Deployment{ID: b.deployments()[0].GetId()}, Instances: 1})
-			wait.For(t, protocol.Heartbeat/2, "the job to succeed", func() bool { return b.job(id).GetState() == jobpb.State_STATE_SUCCEEDED })
+			wait.Within(t, protocol.Heartbeat/2, "the job to succeed", func() bool { return b.job(id).GetState() == jobpb.State_STATE_SUCCEEDED })
 		})
 	}
 }

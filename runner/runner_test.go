@@ -100,7 +100,7 @@ func receive[T any](t *testing.T, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(timeout):
+	case <-time.After(wait.Scaled(timeout)):
 		t.Fatal("timeout")
 		panic("unreachable")
 	}

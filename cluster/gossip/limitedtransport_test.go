@@ -32,7 +32,7 @@ func TestIdleStreamsDoNotBlockOthers(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		silent = append(silent, conn)
 	}
-	wait.For(t, streamTimeout, "the oldest to be closed", func() bool { return ended(silent[0]) && ended(silent[9]) })
+	wait.Within(t, streamTimeout, "the oldest to be closed", func() bool { return ended(silent[0]) && ended(silent[9]) })
 	b := start(t, "b", map[string]string{"a": a.Addr()}, 1)
 	sees(t, a, "b", Alive)
 	sees(t, b, "a", Alive)

@@ -168,9 +168,9 @@ func (p *program) until(what string, done func() bool) {
 // conditions call the node or read all of /proc.
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	ctx := within(t, testTimeout)
+	start := time.Now()
 	for pause := backoff.New(2*time.Millisecond, 250*time.Millisecond); !done(); {
-		if pause.Wait(ctx) != nil {
+		if pause.Wait(t.Context()) != nil || wait.Expired(start, testTimeout) {
 			t.Fatalf("timed out after %s waiting for %s", testTimeout, what)
 		}
 	}

@@ -25,7 +25,7 @@ const recovery = time.Minute
 // recover waits until the cluster is healthy, and returns how long that took.
 func (w *testbed) recover(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
-	err := harness.Until(ctx, recovery, func() error { return w.healthy(ctx) })
+	err := harness.Within(ctx, recovery, func() error { return w.healthy(ctx) })
 	if err != nil {
 		return 0, fmt.Errorf("the cluster does not recover: %w", err)
 	}
@@ -99,7 +99,7 @@ func (w *testbed) answers(ctx context.Context, n *harness.Node) error {
 // projects: a state that has diverged would otherwise go unnoticed.
 func (w *testbed) agree(ctx context.Context) error {
 	// A call whose client has given up may still take effect for a while.
-	return harness.Until(ctx, recovery, func() error { return w.same(ctx) })
+	return harness.Within(ctx, recovery, func() error { return w.same(ctx) })
 }
 
 func (w *testbed) same(ctx context.Context) error {

@@ -333,21 +333,3 @@ func Pause(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
-
-// Until tries check, for at most limit, until it returns nil. Most checks start a process, so the
-// pauses grow from 100 to 500 ms.
-func Until(ctx context.Context, limit time.Duration, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for start := time.Now(); ; {
-		err := check()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w (waited up to %s)", err, limit)
-		case <-time.After(min(100*time.Millisecond+time.Since(start)/16, 500*time.Millisecond)):
-		}
-	}
-}
