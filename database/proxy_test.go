@@ -19,13 +19,12 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/database/redis"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
 func TestProxySendsNothingToAMemberBeforeItHasPassedACheck(t *testing.T) {
-	if _, err := exec.LookPath("haproxy"); err != nil {
-		t.Skip("HAProxy is not installed")
-	}
+	need.Programs(t, "haproxy")
 	for name, unanswered := range map[string]int32{"at the start": 0, "when its name appears": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -8,13 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
 func TestArchivesDoNotFillTheDisk(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can mount a file system")
-	}
+	need.Root(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		mount := func(flags uintptr, options string) {

@@ -21,6 +21,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/ids"
+	"waypoint/internal/need"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -220,6 +221,7 @@ func (c *cluster) app() *app {
 // error when an answer comes first.
 func (c *cluster) program(name string, args ...string) string {
 	c.t.Helper()
+	need.Programs(c.t, name)
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()

@@ -62,6 +62,10 @@ func TestLastPassLeavesNoDifference(t *testing.T) {
 	random := rand.New(rand.NewPCG(6, 0))
 	names := []string{"a", "a b", "-C", "new\nline", `back\tslash`, "é\xff", "*", strings.Repeat("long", 40)}
 	pick := func() string { return names[random.IntN(len(names))] }
+	mode := os.FileMode(0o711)
+	if os.Geteuid() == 0 { // Without root, the copy cannot keep owners, and so drops this bit.
+		mode |= os.ModeSetgid
+	}
 	change := func(root string) { // Changes that are impossible are left out.
 		for range 30 {
 			path := filepath.Join(root, pick(), []string{"", pick()}[random.IntN(2)])
@@ -75,7 +79,7 @@ func TestLastPassLeavesNoDifference(t *testing.T) {
 			case 3:
 				_ = os.Link(filepath.Join(root, pick()), path)
 			case 4:
-				_ = os.Chmod(path, 0o711|os.ModeSetgid)
+				_ = os.Chmod(path, mode)
 			default:
 				_ = os.WriteFile(path, fmt.Append(nil, root, random.Int()), 0o640)
 			}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -28,9 +29,7 @@ type place struct {
 // newPlace returns a place with a directory of the system, which only root may
 // change, and one of the app.
 func newPlace(t *testing.T) *place {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	p := &place{t, t.TempDir(), NewSet((*os.File).Write)}
 	must.NoError(t, os.Chmod(filepath.Dir(p.dir), 0o755))
 	for _, name := range []string{"system", "app", "app/private"} {

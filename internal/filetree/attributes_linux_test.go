@@ -3,12 +3,12 @@ package filetree
 import (
 	"archive/tar"
 	"bytes"
-	"os"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -23,9 +23,7 @@ func TestAttributesThatCannotBeSetAreNamed(t *testing.T) {
 }
 
 func TestDownloadsLoseCapabilities(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("setting capabilities needs root")
-	}
+	need.Root(t)
 	from, to := Dir{Path: t.TempDir()}, Dir{Path: t.TempDir()}
 	put(t, from.Path+"/file", "x")
 	bindService := [20]byte{0: 1, 3: 2, 5: 4}

@@ -12,14 +12,13 @@ import (
 	"testing"
 
 	"waypoint/errs"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
 // plant makes a tree from words like "dir/=33,755". Each group has the number of its user.
 func plant(t *testing.T, words string) string {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can set owners")
-	}
+	need.Root(t)
 	dir := t.TempDir()
 	for word := range strings.FieldsSeq(words) {
 		name, attributes, _ := strings.Cut(word, "=")

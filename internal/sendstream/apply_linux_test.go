@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/errs"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -116,10 +117,9 @@ func TestOnlySocketsMayBeMissing(t *testing.T) {
 }
 
 func TestZerosStandInForHoles(t *testing.T) {
+	need.Root(t)
 	dir := t.TempDir()
-	if err := unix.Mount("ramfs", dir, "ramfs", 0, ""); err != nil {
-		t.Skipf("this test needs root, for a file system without holes: %v", err)
-	}
+	must.NoError(t, unix.Mount("ramfs", dir, "ramfs", 0, "")) // This file system has no holes.
 	t.Cleanup(func() { must.NoError(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 	stream := streamOf(at(CmdMakeFile, "a"), WriteCommand("a", 0, []byte("abcdef")), HoleCommand("a", 1, 2), HoleCommand("a", 5, 1<<40))
 	must.NoError(t, Apply(dir, bytes.NewReader(stream), Options{}))

@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/api/copiespb"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
 func TestABoundSubpathShowsAFileButNoLinkOrPipe(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounts need root")
-	}
+	need.Root(t)
 	p, volume := paths(filepath.Join(t.TempDir(), "links")), t.TempDir()
 	must.NoError(t, p.add("ID", "", volume))
 	t.Cleanup(func() { must.NoError(t, p.removeExcept("ID")) })

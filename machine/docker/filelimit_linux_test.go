@@ -2,20 +2,18 @@ package docker
 
 import (
 	"math"
-	"os"
 	"testing"
 	"time"
 
 	"waypoint/api/copiespb"
+	"waypoint/internal/need"
 	"waypoint/internal/wait"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
 
 func TestALimitedAppDeletesButDoesNotWrite(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip(`this test needs root, as "make test" has it`)
-	}
+	need.Root(t)
 	e := needEngine(t)
 	v := &copiespb.Volume{Id: "LIMITED", Project: "shop", Name: "exports"}
 	const script = `trap "" XFSZ; cd /dev/shm; while sleep 0.1; do

@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -9,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -25,9 +25,7 @@ func shellIn(t *testing.T, dir, script string) string {
 
 func TestAMirrorEqualsItsSource(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("keeping owners needs root")
-	}
+	need.Root(t)
 	source, target := t.TempDir(), t.TempDir()
 	begun := time.Now()
 	wantEqual := func() {

@@ -22,6 +22,7 @@ import (
 	"waypoint/command/oldhost"
 	"waypoint/entrypoint/copytree"
 	"waypoint/internal/filetree"
+	"waypoint/internal/need"
 	"waypoint/machine/btrfs"
 	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/machine/docker"
@@ -33,9 +34,7 @@ import (
 type copier func(t *testing.T) (source string, pass func() string)
 
 func TestAnAwkwardTreeSurvivesEachCopier(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("keeping owners needs root")
-	}
+	need.Root(t)
 	for name, c := range map[string]struct {
 		begin      copier
 		skipsPipes bool
@@ -135,9 +134,7 @@ func rounds(t *testing.T) (string, func() string) {
 }
 
 func backups(t *testing.T) (string, func() string) {
-	if _, err := exec.LookPath("restic"); err != nil {
-		t.Skip("this test needs restic")
-	}
+	need.Programs(t, "restic")
 	repository := &restic.Repository{
 		Shell: toolbox{}, URL: t.TempDir(), Passwords: []string{"secret"}, Cache: t.TempDir(), Output: io.Discard,
 	}

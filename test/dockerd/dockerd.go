@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"waypoint/internal/need"
 )
 
 const (
@@ -64,7 +66,7 @@ func Main(run func() int) int {
 
 // canIsolate reports whether this process needs namespaces for an engine, and can make them.
 func canIsolate() bool {
-	return os.Getenv(envDir) == "" && os.Getenv(envHost) == "" && os.Geteuid() == 0 && runtime.GOOS == "linux"
+	return os.Getenv(envDir) == "" && os.Getenv(envHost) == "" && need.MayUseRoot() && runtime.GOOS == "linux"
 }
 
 // isolate runs this program again in new namespaces, and returns its exit code. The kernel ends all
@@ -151,9 +153,10 @@ func Start() error {
 	return nil
 }
 
-// Need starts the engine for a test.
+// Need starts the engine for a test. Package need decides what becomes of a test that cannot have one.
 func Need(t testing.TB) {
 	t.Helper()
+	need.That(t, "root or DOCKER_HOST, for a Docker engine", os.Getenv(envHost) != "")
 	if err := Start(); err != nil {
 		t.Fatal(err)
 	}

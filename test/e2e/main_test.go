@@ -8,10 +8,12 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"waypoint/internal/need"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -20,12 +22,19 @@ import (
 // binDir holds the binaries of this run. It is set once, before any test.
 var binDir string
 
+// withoutRoot matches the tests that "make test" runs. They need neither an engine nor the well-known ports.
+const withoutRoot = "^Test(KillAnyNode|WholeClusterRestarts|WithoutQuorumApplicationsAreReached|ClusterIsRestoredFromASnapshot|" +
+	"VariablesAreSealed|NoRequestFails|Upgrade|UpThroughFollower|MistakesAreRefused)$"
+
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == appCommand {
 		os.Exit(serveApp())
 	}
 	if signal.Ignored(syscall.SIGHUP) { // as under nohup; what is caught here is not ignored in what the tests start
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+	if need.SkipsAll() {
+		os.Args = slices.Insert(os.Args, 1, "-test.run="+withoutRoot)
 	}
 	os.Exit(dockerd.MainParallel(m, func() int { return harness.Main(&binDir, m.Run) }))
 }
@@ -42,7 +51,9 @@ func testContext(t *testing.T) context.Context {
 func startCluster(t *testing.T, n int, set ...func(*harness.Cluster)) *harness.Cluster {
 	t.Helper()
 	c := harness.ForTest(t, binDir)
-	c.AnyPort = false // the documents show the well-known ports
+	if _, err := dockerd.Dir(); err == nil { // The documents show the well-known ports, which are free in a namespace.
+		c.AnyPort = false
+	}
 	for _, fn := range set {
 		fn(c)
 	}

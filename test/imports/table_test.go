@@ -151,6 +151,7 @@ func bans() []ban {
 		},
 		{"* -cmd -entrypoint -test", "entrypoint", "the entrypoint is a program of its own"},
 		{"* -rpc/rpctest -scripts -test", "internal/git/gittest internal/protofuzz internal/wait machine/btrfs/btrfstest rpc/rpctest test", "it is for tests"},
+		{"* -internal/git/gittest -machine/btrfs/btrfstest -test", "internal/need", "it is for tests"},
 	}
 }
 

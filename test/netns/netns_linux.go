@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"waypoint/internal/need"
 	"waypoint/internal/task"
 	"waypoint/test/must"
 )
@@ -24,9 +25,8 @@ type Namespace struct {
 func New(t *testing.T) *Namespace {
 	t.Helper()
 	hasPrograms := exec.Command("sh", "-c", "PATH=$PATH:/usr/sbin:/sbin; command -v ip && command -v nft").Run() == nil
-	if os.Geteuid() != 0 || !hasPrograms {
-		t.Skip(`this test needs root, ip and nft, as "make test" has them`)
-	}
+	need.Root(t)
+	need.That(t, "the programs ip and nft", hasPrograms)
 	n := &Namespace{t: t}
 	must.NoError(t, onOwnThread(func() (err error) {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {

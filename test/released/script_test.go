@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -19,6 +20,9 @@ func TestScriptsStillWork(t *testing.T) {
 	for _, script := range files(t, "testdata/*/*.sh") {
 		t.Run(strings.TrimPrefix(script, "testdata/"), func(t *testing.T) {
 			t.Parallel()
+			if strings.Contains(read(t, script), "busybox") {
+				need.Programs(t, "busybox")
+			}
 			script, err := filepath.Abs(script)
 			must.NoError(t, err)
 			ctx, c := newCluster(t)

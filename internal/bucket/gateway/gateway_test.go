@@ -26,6 +26,7 @@ import (
 	"waypoint/api/bucketpb"
 	"waypoint/errs"
 	"waypoint/internal/bucket"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 	"waypoint/test/s3"
 )
@@ -158,9 +159,7 @@ func TestABodyThatDiffersFromItsHashIsNotStored(t *testing.T) {
 }
 
 func TestResticWorksThroughTheGateway(t *testing.T) {
-	if _, err := exec.LookPath("restic"); err != nil {
-		t.Skip("restic is not installed")
-	}
+	need.Programs(t, "restic")
 	f := start(t)
 	key := f.grant("new", false)
 	ca := filepath.Join(t.TempDir(), "ca.pem")

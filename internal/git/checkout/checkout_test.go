@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/git/gittest"
 	"waypoint/internal/git/remote"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
@@ -81,6 +82,7 @@ func TestCommitIsCheckedOut(t *testing.T) {
 }
 
 func TestSSHKeyAndPasswordAreInNoFileAndArgument(t *testing.T) {
+	need.Programs(t, "ssh")
 	t.Setenv("TMPDIR", t.TempDir())
 	b := newBench(t)
 	commit := b.repo.Commit(map[string]string{"a": "1"})

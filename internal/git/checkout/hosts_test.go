@@ -14,11 +14,13 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/git/gittest"
 	"waypoint/internal/git/remote"
+	"waypoint/internal/need"
 	"waypoint/test/must"
 )
 
 // useSSH lets the bench use a new SSH server.
 func (b *bench) useSSH(v2 bool) {
+	need.Programs(b, "ssh")
 	key := gittest.Key(b)
 	url, hostKey := b.repo.SSH(key, v2)
 	b.url, b.Credentials = url, remote.Credentials{Key: key, HostKeys: []string{hostKey}}
@@ -46,6 +48,7 @@ func link(t *testing.T, repo *gittest.Repository, path, url, commit string) {
 
 // Without protocol version 2, git's own server sends neither single files nor commits that no ref is at.
 func TestServersWithoutProtocolV2(t *testing.T) {
+	need.Programs(t, "ssh")
 	b := newBench(t)
 	first := b.repo.Commit(map[string]string{"shop/a": "1"})
 	b.repo.Git("tag", "-a", "v1", "-m", "first")
@@ -138,6 +141,7 @@ func TestSubmodulesOnTheProjectsServer(t *testing.T) {
 // ownSSH gives this machine's ssh a key instead of its user's, and lets it believe all servers.
 func ownSSH(t *testing.T, key string) {
 	t.Helper()
+	need.Programs(t, "ssh")
 	ssh, err := exec.LookPath("ssh")
 	must.NoError(t, err)
 	dir := t.TempDir()

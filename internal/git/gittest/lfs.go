@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"waypoint/internal/need"
 )
 
 // Pointer is what a clone without git-lfs has in place of a file.
@@ -20,6 +22,7 @@ var lfsPath = regexp.MustCompile(`^/([a-z]+\.git)/info/lfs/objects/(batch|[0-9a-
 // TrackLFS lets git-lfs store the files that match a pattern, from the next commit on.
 func (r *Repository) TrackLFS(pattern string) {
 	r.t.Helper()
+	need.Programs(r.t, "git-lfs")
 	r.Git("config", "filter.lfs.process", "git-lfs filter-process")
 	r.Git("config", "filter.lfs.required", "true")
 	attributes := pattern + " filter=lfs diff=lfs merge=lfs -text\n"

@@ -16,6 +16,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/logspb"
+	"waypoint/internal/need"
 	"waypoint/internal/wait"
 	"waypoint/test/loopback"
 	"waypoint/test/must"
@@ -60,7 +61,9 @@ func startRsyslog(t *testing.T, settings string) *rsyslog {
 }
 
 func (r *rsyslog) run() {
-	cmd := exec.Command("/usr/sbin/rsyslogd", "-n", "-f", r.dir+"/conf", "-i", r.dir+"/pid")
+	const program = "/usr/sbin/rsyslogd"
+	need.Programs(r.t, program)
+	cmd := exec.Command(program, "-n", "-f", r.dir+"/conf", "-i", r.dir+"/pid")
 	cmd.Stderr = r.t.Output()
 	must.NoError(r.t, cmd.Start())
 	r.stop = sync.OnceFunc(func() { _ = cmd.Process.Signal(syscall.SIGTERM); _ = cmd.Wait() })

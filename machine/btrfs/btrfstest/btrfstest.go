@@ -2,13 +2,13 @@
 package btrfstest
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/internal/need"
 	"waypoint/machine/btrfs"
 )
 
@@ -16,9 +16,7 @@ import (
 // test unmounts it. New skips the test if it does not run as root, or if the machine cannot have a store.
 func New(t testing.TB) btrfs.Config {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip(`this test needs root, as "make test" has it`)
-	}
+	need.Root(t)
 	if err := btrfs.Supported(); err != nil {
 		t.Skipf("this test needs btrfs: %v", err)
 	}
