@@ -25,7 +25,13 @@ inside() {
 	LC_ALL=C DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork --mount-proc="$root/proc" chroot "$@"
 }
 
-conda() { micromamba create --yes --quiet --override-channels --channel=conda-forge "$@"; }
+conda() {
+	command -v micromamba >/dev/null || fail "${*: -1} comes from conda-forge: put micromamba in PATH, and try again" 2>&3
+	micromamba create --yes --quiet --override-channels --channel=conda-forge "$@"
+}
+
+# official DIR gets the versions that the official images have, and Debian 12 lacks. test/dockerd/image.sh checks them.
+official() { conda --no-deps --always-copy --prefix="$1" redis-server=7.4 restic=0.18.1; }
 
 seaweedfs() { conda --prefix="$1" seaweedfs=4; }
 
@@ -39,7 +45,7 @@ provide() {
 	[[ ${SETUP:-} != no ]] || fail "nothing was changed, but $path must be made: try again without SETUP=no"
 	echo "setup: make $path, with the log $path.log"
 	rm -rf --one-file-system "$path" "$path.made"
-	"$1" "$path" >"$path.log" 2>&1
+	"$1" "$path" 3>&2 >"$path.log" 2>&1 # Descriptor 3 still reaches the user.
 	echo "$recipe" >"$path.made"
 }
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
+
+	"waypoint/api/volumepb"
 )
 
 // envShared names the folder for what several packages of tests need, as in package harness.
@@ -28,15 +30,14 @@ var imageScript string
 type Image string
 
 const (
-	// Postgres has only PostgreSQL. With POSTGRES_HOST_AUTH_METHOD=trust, which the official one needs, clients need no password.
-	Postgres Image = "postgres:latest"
-	// Redis has Redis with Sentinel, and HAProxy, restic, rsync, curl, jq and ip.
+	// Redis has Redis 7.4 with Sentinel, and HAProxy, restic, rsync, curl, jq and ip.
 	Redis Image = "redis:7"
-	// Restic has the restic that is first in PATH, and busybox as the official image does.
-	Restic Image = "restic/restic:0.18.1"
+	// Restic has the version of restic that its tag names, and busybox as the official image does.
+	Restic Image = volumepb.DefaultImage
 )
 
 // Patroni returns "postgres:15", or whichever PostgresMajor is. It also has Patroni, pgBackRest, HAProxy, rsync and ip.
+// With POSTGRES_HOST_AUTH_METHOD=trust, which the official one needs, clients need no password.
 func Patroni() Image { return Image("postgres:" + PostgresMajor()) }
 
 // PostgresMajor returns the major version of the newest PostgreSQL that is installed here, or "17" if there is none.
@@ -69,8 +70,10 @@ func (i Image) Command(ctx context.Context) *exec.Cmd {
 func NeedImage(t testing.TB, image Image) {
 	t.Helper()
 	Need(t)
-	if out, err := image.Command(t.Context()).CombinedOutput(); err != nil {
-		t.Fatalf("make the image %s: %v\n%s", image, err, out)
+	cmd := image.Command(t.Context())
+	cmd.Stderr = t.Output()
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("make the image %s: %v", image, err)
 	}
 }
 

@@ -2,7 +2,7 @@
 # packages that are installed here, once for the directory $2. Without a directory, the engine is somebody else's.
 # Under "make test-current", the images of databases are made from the files that test/current/setup has prepared.
 set -euo pipefail
-restic=$(type -P restic || true)
+official_path=${WAYPOINT_TEST_CACHE:-/var/cache/waypoint-test}/official/bin:$PATH
 PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 umask 022
 
@@ -27,6 +27,18 @@ programs() {
 		paths+=("$(type -P "$name")") || { echo "$name is not installed: run scripts/setup test" >&2 && exit 1; }
 	done
 	add "${paths[@]}"
+}
+
+# official TEXT PROGRAM ARGUMENT copies a program into the image. With the argument, the version of the official image prints
+# the text. Another version is an error under "make ci", and otherwise gets a warning.
+official() {
+	local program
+	program=$(PATH=$official_path type -P "$2") || { echo "$2 is not installed: run \"make setup\"" >&2 && exit 1; }
+	if [[ $("$program" "$3") != *"$1"* ]]; then
+		echo "$program is not the version that $image has: run test/dockerd/setup" >&2
+		[[ ${WAYPOINT_TEST_NEEDS:-} != require ]] || exit 1
+	fi
+	cp "$program" "$root/usr/bin"
 }
 
 # libraries copies what the programs and modules in the image are linked with.
@@ -104,7 +116,11 @@ redis() {
 		cp --archive "$prepared/redis" "$root"
 	else
 		debian redis /data
-		programs redis-server redis-sentinel redis-cli redis-check-rdb redis-check-aof
+		official v=7.4. redis-server --version
+		official 'redis-cli 7.4.' redis-cli --version
+		for name in sentinel check-rdb check-aof; do
+			ln -s redis-server "$root/usr/bin/redis-$name"
+		done
 	fi
 	install /dev/stdin "$root/usr/local/bin/docker-entrypoint.sh" <<-'EOS'
 		#!/bin/sh
@@ -119,12 +135,12 @@ redis() {
 }
 
 restic() {
-	[[ -n $restic ]] || { echo "restic is not installed: run scripts/setup test" >&2 && exit 1; }
 	mkdir -p "$root"/{etc,root,usr/{bin,lib,lib64}}
 	mkdir -m 1777 "$root/tmp"
 	ln -s usr/{bin,lib,lib64} "$root"
 	echo root:x:0:0::/root:/bin/sh >"$root/etc/passwd"
-	cp "$restic" "$(type -P busybox)" "$root/usr/bin"
+	official "restic ${image#*:} " restic version
+	cp "$(type -P busybox)" "$root/usr/bin"
 	chroot "$root" /usr/bin/busybox --install -s /usr/bin
 	programs getent # for the loader, which some builds of restic need although ldd does not list it
 	ln -s restic "$root/usr/bin/docker-entrypoint.sh"
@@ -148,7 +164,6 @@ archive() {
 	work=$(mktemp -d) root=$work/root path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 	trap 'rm -r "$work"' EXIT
 	case $image in
-	postgres:latest) postgres "$(find /usr/lib/postgresql -mindepth 1 -maxdepth 1 -printf '%f\n' | sort -V | tail -1)" ;;
 	postgres:*) postgres "${image#*:}" ;;
 	restic/*) restic ;;
 	redis:*) redis ;;

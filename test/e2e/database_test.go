@@ -81,8 +81,8 @@ func (d *database) query(sql string) (answer string) {
 
 // TestDatabases does what could destroy the data of databases, or hide it.
 func TestDatabases(t *testing.T) {
-	dockerd.NeedImage(t, dockerd.Postgres)
-	dockerd.Unpublished(t, dockerd.Postgres)
+	dockerd.NeedImage(t, dockerd.Patroni())
+	dockerd.Docker(t, "tag", string(dockerd.Patroni()), "127.0.0.1:0/postgres") // No registry has that port.
 	c := startForContainers(t)
 	t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", "data", "shop_data") }) // they outlive the deployments
 	shop, blog := newDatabase(t, c, "shop"), newDatabase(t, c, "blog")
@@ -94,7 +94,7 @@ func TestDatabases(t *testing.T) {
 
 	// Release 0.1 has made the volume of the blog: with its name in the project file, and no record.
 	id := dockerd.Docker(t, "run", "--detach", "--label=waypoint.project=blog", "--label=waypoint.workspace=default",
-		"--volume=data:/var/lib/postgresql/data", "--env=POSTGRES_HOST_AUTH_METHOD=trust", "postgres")
+		"--volume=data:/var/lib/postgresql/data", "--env=POSTGRES_HOST_AUTH_METHOD=trust", string(dockerd.Patroni()))
 	err := harness.Until(t.Context(), time.Minute, func() error {
 		return exec.Command("docker", "exec", id, "psql", "--host=127.0.0.1", "--username=postgres", "--command=CREATE TABLE t AS SELECT 'of the blog' AS name").Run()
 	})

@@ -26,7 +26,7 @@ import (
 )
 
 // TestAReplicaOfRedisTakesOver kills the primary of three members, and lets it return. TestRedisFailsOver in
-// test/machines does more of that in a swarm, which takes too long for "make test".
+// test/machines does more of that in a swarm, which takes too long for "make ci".
 func TestAReplicaOfRedisTakesOver(t *testing.T) {
 	g := newRedisGroup(t)
 	image := g.buildImage(true)
