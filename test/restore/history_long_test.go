@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/historypb"
 	"waypoint/test/dockerd"
@@ -52,13 +51,6 @@ func (s shop) backUp() string {
 	s.Helper()
 	s.run("backup", "now")
 	return s.history()[0].GetId()
-}
-
-// now returns a value for -at that lies after all that has happened, and before all that follows.
-func (s shop) now() string {
-	at := time.Now().Truncate(time.Second).Add(time.Second)
-	must.NoError(s, harness.Pause(s.Context(), time.Until(at)+time.Second))
-	return "-at=" + at.UTC().Format(time.RFC3339)
 }
 
 func TestCopiesComeBesideTheOriginals(t *testing.T) {

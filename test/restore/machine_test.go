@@ -43,8 +43,13 @@ func isolate(t *testing.T) {
 // volumes have copies.
 func startMachine(t *testing.T) shop {
 	isolate(t)
+	return startMachineOf(t, binDir)
+}
+
+// startMachineOf is startMachine with the programs of any release, for a test that is isolated already.
+func startMachineOf(t *testing.T, programs string) shop {
 	store := mountStore(t)
-	s := newShop(t, binDir)
+	s := newShop(t, programs)
 	must.NoError(t, s.cluster.Start(t.Context(), 1))
 	s.startDaemon("machine", "agent", "-addr="+s.cluster.Nodes[0].Addr, "-ca="+s.cluster.CA, "-token="+s.registerMachine(),
 		"-data-dir="+filepath.Join(s.cluster.Dir, "machine"), "-volume-dir="+store)

@@ -13,7 +13,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,32 +34,34 @@ const recordEnv = "WAYPOINT_TEST_RECORD"
 
 // record lets the programs of a release back up a site, and packs the bucket into the release's folder.
 //
-// The bucket must be small. So the app's image has no programs, and the images of the database and of restic are left
-// out. The second color is only in the database's WAL, and in the volume's second snapshot.
+// The bucket must be small. So the app's image has no programs, and the image of restic is left out. So is the database,
+// because in a swarm, which the journal needs, its image always reaches the bucket. The second color is only in the journal.
 func record(t *testing.T, release string) {
 	programs, err := exec.CommandContext(t.Context(), "../../scripts/build-released", release).Output()
 	must.NoError(t, err)
 	isolate(t)
-	s := newShop(t, strings.TrimSpace(string(programs)))
-	dockerd.NeedImage(t, dockerd.Patroni())
+	dockerd.Need(t)
+	refuseLargeImages := proxyEngine(t)
+	s := startMachineOf(t, strings.TrimSpace(string(programs)))
 	providePrograms(t)
-	must.NoError(t, s.cluster.Start(t.Context(), 1))
-	s.write("waypoint.hcl", fmt.Sprintf(projectFile, dockerd.PostgresMajor(), `external_volumes = ["programs:/bin:ro"]`))
+	s.onlyFiles = true
+	withDatabase := fmt.Sprintf(projectFile, dockerd.PostgresMajor(), `external_volumes = ["programs:/bin:ro"]`)
+	s.write("waypoint.hcl", regexp.MustCompile(`(?s)database "db".*?\n}\n`).ReplaceAllString(withDatabase, ""))
 	s.run("init")
 	s.run("config", "set", "GREETING=hello")
 	s.up("scratch", "released")
 	s.createData()
 
+	s.paint("amber")
+
+	refuseLargeImages()
 	store := s.startStore()
 	written := s.setUpBucket(store)
-	engine := refuseLargeImages(t)
-	var newest string
-	for _, color := range []string{"amber", "blue"} {
-		s.paint(color)
-		cmd := s.command("backup", "now")
-		cmd.Env = append(cmd.Env, "DOCKER_HOST="+engine)
-		newest = s.find(savedID+` .*, with 1 image`, harness.Prints(t, cmd, 1, "its newest backup lacks an image"))
-	}
+	printed := harness.Prints(t, s.command("backup", "now"), 1, "its newest backup lacks an image")
+	newest := s.find(savedID+` .*, with 1 image`, printed)
+	s.awaitJournal()
+	s.paint("blue")
+	s.awaitJournal()
 	s.wantData("released", "amber", "blue")
 	awaitManifest(t, written, newest)
 
@@ -71,8 +75,8 @@ func record(t *testing.T, release string) {
 	harness.Prints(t, exec.Command("tar", "--sort=name", "--numeric-owner", "-czf", archive, "-C", dir, "."), 0, "")
 }
 
-// refuseLargeImages returns a value for DOCKER_HOST. It leads to the test's engine, but exports only the app's image.
-func refuseLargeImages(t *testing.T) string {
+// proxyEngine puts a proxy into DOCKER_HOST. After a call of the returned function, it exports only the app's image.
+func proxyEngine(t *testing.T) (refuseLargeImages func()) {
 	socket := strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://")
 	engine := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "docker" },
@@ -80,10 +84,10 @@ func refuseLargeImages(t *testing.T) string {
 			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 		}},
 	}
-	app := dockerd.Docker(t, "ps", "--quiet", "--filter=label=waypoint.app=web")
-	appImage := dockerd.Docker(t, "inspect", "--format={{.Image}}", app)
+	var allowed atomic.Pointer[string]
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/images/get") && imageID(r.URL.Query().Get("names")) != appImage {
+		only := allowed.Load()
+		if only != nil && strings.HasSuffix(r.URL.Path, "/images/get") && imageID(r.URL.Query().Get("names")) != *only {
 			http.Error(w, "this image is too large for the repository", http.StatusForbidden)
 			return
 		}
@@ -95,7 +99,11 @@ func refuseLargeImages(t *testing.T) string {
 	server.Listener = listener
 	server.Start()
 	t.Cleanup(server.Close)
-	return "unix://" + listener.Addr().String()
+	t.Setenv("DOCKER_HOST", "unix://"+listener.Addr().String())
+	return func() {
+		app := dockerd.Docker(t, "ps", "--quiet", "--filter=label=waypoint.app=web")
+		allowed.Store(new(dockerd.Docker(t, "inspect", "--format={{.Image}}", app)))
+	}
 }
 
 // imageID returns "" for an image that the engine lacks.

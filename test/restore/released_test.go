@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/api/databasepb"
 	"waypoint/api/workspacepb"
 	"waypoint/command/machine/restore"
 	"waypoint/database"
@@ -40,7 +41,8 @@ const (
 // showSettings prints a generated secret, a value of "waypoint config set", and the URL of the database.
 const showSettings = `echo "$KEY $GREETING $DATABASE_URL"`
 
-// TestBucketsOfReleasesAreRestored restores a lost cluster from each release's bucket and recovery file.
+// TestBucketsOfReleasesAreRestored restores a lost cluster from each release's bucket and recovery file. From
+// release 0.5 on, only the journal has the file with the second color.
 func TestBucketsOfReleasesAreRestored(t *testing.T) {
 	if release := os.Getenv(recordEnv); release != "" {
 		record(t, release)
@@ -79,6 +81,7 @@ func restoreBucket(t *testing.T, archive string) {
 	s := newShop(t, binDir)
 	dir := s.unpack(archive, s.startStore())
 	s.restoreCluster(dir, time.Time{})
+	s.onlyFiles = s.savedDatabase() == nil
 
 	s.wantData("released", "amber", "blue")
 	if got, want := s.shell(showSettings), read(t, dir, settingsFile); got != want {
@@ -147,12 +150,20 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["%[3]s"]
 `
 
+// savedDatabase returns the database as the backups describe it, or nil if they have none.
+func (s shop) savedDatabase() *databasepb.Spec {
+	var list workspacepb.ListBackupsResponse
+	must.NoError(s, s.cluster.Query(s.Context(), &list, "backup", "list", "-project=shop"))
+	return list.GetCheckpoints()[0].Database("db").GetRecord().GetSpec()
+}
+
 // provideDatabaseImage builds the image of the database under the name that the backup has for it. That image is too
 // large for the repository, so the backup has left it out.
 func (s shop) provideDatabaseImage() {
-	var list workspacepb.ListBackupsResponse
-	must.NoError(s, s.cluster.Query(s.Context(), &list, "backup", "list", "-project=shop"))
-	spec := list.GetCheckpoints()[0].Database("db").GetRecord().GetSpec()
+	spec := s.savedDatabase()
+	if spec == nil {
+		return
+	}
 	base := spec.GetBaseImage()
 	if _, err := os.Stat("/usr/lib/postgresql/" + strings.TrimPrefix(base, "postgres:")); err != nil {
 		s.Skipf("the backup needs %s: %v", base, err)

@@ -46,7 +46,7 @@ func (s shop) up(base, version string) {
 	s.run("up")
 }
 
-// TestFilesAndRowsComeBack has one setup for a rollback and a restore, because the setup takes as long as either.
+// TestFilesAndRowsComeBack has one setup for a rollback and the restores, because the setup takes as long as each.
 func TestFilesAndRowsComeBack(t *testing.T) {
 	s := startMachine(t)
 	s.setUpBucket(s.startStore())
@@ -55,27 +55,35 @@ func TestFilesAndRowsComeBack(t *testing.T) {
 	s.createData()
 	s.paint("amber")
 	backup := s.find(savedID, s.run("backup", "now"))
+	s.paint("azure")
+	s.awaitJournal()
+	point := s.now()
 	s.paint("blue")
 	s.up("busybox", "new")
 	s.paint("coral")
-	s.wantData("new", "amber", "blue", "coral")
+	s.wantData("new", "amber", "azure", "blue", "coral")
 
 	t.Log("One file returns from the bucket, while the app runs.")
 	s.shell("rm /uploads/colors/amber")
 	s.run("restore", "-auto-approve", backup, "uploads:/colors/amber")
-	s.wantData("new", "amber", "blue", "coral")
+	s.wantData("new", "amber", "azure", "blue", "coral")
 
 	t.Log("The rollback returns to before the update.")
 	s.run("rollback", "-data", "-auto-approve")
-	s.wantData("old", "amber", "blue")
-	s.wantReplaced("amber blue coral")
+	s.wantData("old", "amber", "azure", "blue")
+	s.wantReplaced("amber azure blue coral")
 	s.paint("denim")
-	s.wantData("old", "amber", "blue", "denim")
+	s.wantData("old", "amber", "azure", "blue", "denim")
+
+	t.Log("The site returns to a time that no backup has.")
+	s.find(`(in the bucket's journal)`, s.run("restore", "-auto-approve", point))
+	s.wantData("old", "amber", "azure")
+	s.wantReplaced("amber azure blue coral", "amber azure blue denim")
 
 	t.Log("The restore returns to the backup.")
 	s.run("backup", "restore", "-auto-approve", backup)
 	s.wantData("old", "amber")
-	s.wantReplaced("amber blue coral", "amber blue denim")
+	s.wantReplaced("amber azure", "amber azure blue coral", "amber azure blue denim")
 	s.paint("ebony")
 	s.wantData("old", "amber", "ebony")
 	if volumes := dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=name=uploads"); len(strings.Fields(volumes)) != 1 {

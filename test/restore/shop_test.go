@@ -4,6 +4,8 @@ package restore
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"waypoint/api/checkpointpb"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -32,7 +37,8 @@ func TestMain(m *testing.M) {
 // at /uploads.
 type shop struct {
 	*testing.T
-	cluster *harness.Cluster
+	cluster   *harness.Cluster
+	onlyFiles bool // the project lacks the database
 }
 
 // newShop prepares a cluster that containers can reach. It starts no server.
@@ -42,7 +48,7 @@ func newShop(t *testing.T, programs string) shop {
 	addr := harness.Address(dockerd.Addr(t))
 	c.Host = func(harness.Role, int) harness.Host { return addr }
 	c.WorkDir = t.TempDir()
-	return shop{t, c}
+	return shop{T: t, cluster: c}
 }
 
 // write writes a file of the project's folder.
@@ -115,6 +121,30 @@ func (s shop) setUpBucket(store *s3.Store) string {
 	return filepath.Join(dir, "waypoint.recovery")
 }
 
+// now returns a value for -at that lies after all that has happened, and before all that follows.
+func (s shop) now() string {
+	at := time.Now().Truncate(time.Second).Add(time.Second)
+	must.NoError(s, harness.Pause(s.Context(), time.Until(at)+time.Second))
+	return "-at=" + at.UTC().Format(time.RFC3339)
+}
+
+// awaitJournal waits until the bucket's journal has all that the site has written so far.
+func (s shop) awaitJournal() {
+	s.Helper()
+	since := time.Now()
+	must.NoError(s, harness.Until(s.Context(), patience, func() error {
+		printed, failure := s.command("backup", "status", "-json").Output()
+		var status checkpointpb.StatusResponse
+		if err := protojson.Unmarshal(printed, &status); err != nil { // The exit code may be about something else.
+			return errors.Join(failure, err)
+		}
+		if all := status.GetWorkspaces(); len(all) == 0 || !all[0].GetJournalTo().AsTime().After(since) {
+			return fmt.Errorf("the journal is behind: %s", printed)
+		}
+		return nil
+	}))
+}
+
 // savedID finds the ID of a backup in the output of "waypoint backup now". Release 0.4 says "checkpoint".
 const savedID = `(?:backup|checkpoint) (\w{26}) of`
 
@@ -132,14 +162,18 @@ func (s shop) sql(database, statement string) string {
 // createData makes the table and the files that paint changes.
 func (s shop) createData() {
 	s.Helper()
-	s.sql("db", "CREATE TABLE colors (id serial, color text)")
+	if !s.onlyFiles {
+		s.sql("db", "CREATE TABLE colors (id serial, color text)")
+	}
 	s.shell("cd /uploads; mkdir -m 750 colors; chown 70:71 colors; ln -s colors link")
 }
 
 // paint adds a row and a file with a color, and overwrites the file "newest".
 func (s shop) paint(color string) {
 	s.Helper()
-	s.sql("db", "INSERT INTO colors (color) VALUES ('"+color+"')")
+	if !s.onlyFiles {
+		s.sql("db", "INSERT INTO colors (color) VALUES ('"+color+"')")
+	}
 	s.shell("cd /uploads; echo " + color + " | tee colors/" + color + " >newest")
 }
 
@@ -154,8 +188,10 @@ func (s shop) rows(database string) string {
 func (s shop) wantData(version string, colors ...string) {
 	s.Helper()
 	all := strings.Join(colors, " ")
-	if got := s.rows("db"); got != all {
-		s.Fatalf("the rows are %q, want %q", got, all)
+	if !s.onlyFiles {
+		if got := s.rows("db"); got != all {
+			s.Fatalf("the rows are %q, want %q", got, all)
+		}
 	}
 	got := s.shell(`cd /uploads; echo $(cat /version): $(cat link/*), $(cat newest), $(stat -c '%u:%g %a' colors)`)
 	if want := version + ": " + all + ", " + colors[len(colors)-1] + ", 70:71 750"; got != want {
