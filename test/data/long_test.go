@@ -15,6 +15,7 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
+	"waypoint/test/trials"
 )
 
 // TestDataSurvivesFaults injects one fault after the other into the same site. Replaced begins with the machine of the
@@ -23,12 +24,13 @@ func TestDataSurvivesFaults(t *testing.T) {
 	site := start(t)
 	store := s3.Start(t, "10.78.0.254:0") // where the machines reach the test
 	must.NoError(t, site.Deploy(t.Context(), example, "backup {\n"+store.Attributes("guestbook")+"}\n"))
-	for _, fault := range []data.Fault{
+	faults := []data.Fault{
 		data.PrimaryFrozen(), data.ReplicationCut(), data.ServersAway(), data.PrimaryOff(),
 		data.Switchover(), data.PrimaryKilled(), data.ProxyKilled(), data.PatroniSilent(), data.PatroniPaused(), data.DiskFull(),
 		data.ReplicaBehind(), data.CutFrom(), data.CutTo(), data.CutOff(), data.LeaderKilled(), data.TwoOff(), data.Replaced(),
 		storeUnreachable(store), // last, because it also needs backups to work after all those failovers
-	} {
+	}
+	for _, fault := range trials.Draw(t, 3, faults) {
 		t.Run(fault.Name, func(t *testing.T) {
 			result := try(t, site, fault)
 			// A lock that nobody revokes lasts for at least 18 s.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"waypoint/test/trials"
 )
 
 // perRun is how long one of several runs takes.
@@ -31,7 +33,7 @@ func TestLongRuns(t *testing.T) {
 	if err != nil {
 		t.Fatalf("FAULTS: %v", err)
 	}
-	first := seed(t)
+	first := trials.Seed(t)
 	if os.Getenv("FAULTS_SEED") != "" {
 		disturb(t, options{seed: first, nodes: nodes(t, first), duration: total, faults: faults, chosen: chosen, quick: chosen == quick})
 		return

@@ -11,13 +11,14 @@ import (
 
 	"waypoint/test/faults/load"
 	"waypoint/test/harness"
+	"waypoint/test/trials"
 )
 
 // TestRestoreFromASnapshotUnderLoad destroys all nodes and restores the cluster from a snapshot
 // that was taken under load. What was acknowledged before must be there, and the applications
 // must run on and connect to the new nodes.
 func TestRestoreFromASnapshotUnderLoad(t *testing.T) {
-	run := scenario{seed: seed(t), nodes: 3, limit: 10 * time.Minute,
+	run := scenario{seed: trials.Seed(t), nodes: 3, limit: 10 * time.Minute,
 		repeat: "go test -tags=faults -run=" + t.Name() + " ./test/faults"}
 	var set *load.Set
 	var apps *load.Apps

@@ -17,6 +17,7 @@ import (
 	"waypoint/test/faults/load"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/trials"
 )
 
 // options describe a run. The same options repeat it, as far as real processes
@@ -27,7 +28,7 @@ type options struct {
 	duration time.Duration
 	faults   []fault
 	chosen   string // how the faults were asked for; empty: all
-	quick    bool   // a run of "make test"
+	quick    bool   // a run of "make ci"
 }
 
 // repeat is the command that repeats a run.
@@ -67,21 +68,7 @@ const quick = "quick"
 // TestShortRun injects each fault that is not slow into three nodes.
 func TestShortRun(t *testing.T) {
 	t.Parallel()
-	disturb(t, options{seed: seed(t), nodes: 3, duration: 20 * time.Second, faults: quickFaults(), chosen: quick, quick: true})
-}
-
-// seed is the one that is asked for, or a new one.
-func seed(t *testing.T) uint64 {
-	t.Helper()
-	text := os.Getenv("FAULTS_SEED")
-	if text == "" {
-		return uint64(time.Now().UnixNano()) % 1_000_000
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatalf("FAULTS_SEED: %v", err)
-	}
-	return n
+	disturb(t, options{seed: trials.Seed(t), nodes: 3, duration: 20 * time.Second, faults: quickFaults(), chosen: quick, quick: true})
 }
 
 // disturb does one run with all workloads and the nemesis.

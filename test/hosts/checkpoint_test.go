@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"waypoint/test/must"
@@ -137,9 +136,9 @@ func (a album) interrupt(workspace, script, undo string) {
 	})
 }
 
-func TestACheckpointHasTheFilesAndRowsOfOneInstant(t *testing.T) {
-	l := Start(t, Ready)
-	l.Init()
+// forkUnderWrites forks a site while visitors write files and rows, and while the services that take the backup fail.
+func forkUnderWrites(l *Lab) {
+	t := l.t
 	printed := upIn(l, "album", map[string]string{
 		"waypoint.hcl":     fmt.Sprintf(forkedProject, "album", albumBlocks, ""),
 		"Dockerfile":       "FROM busybox\n" + albumServer,

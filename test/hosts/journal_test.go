@@ -23,6 +23,7 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
+	"waypoint/test/trials"
 )
 
 const (
@@ -103,8 +104,17 @@ func (s *site) wantAllUpTo(l *Lab, at time.Time, limit time.Duration) {
 
 // TestTheLossOfAllMachinesCostsSeconds is a part of "make bench-restore".
 func TestTheLossOfAllMachinesCostsSeconds(t *testing.T) {
-	t.Run("one machine", func(t *testing.T) { loseAllUnderWrites(t, []string{"a"}, []string{"d"}) })
-	t.Run("three machines", func(t *testing.T) { loseAllUnderWrites(t, []string{"a", "b", "c"}, []string{"d", "e", "f"}) })
+	type loss struct {
+		name                   string
+		machines, replacements []string
+	}
+	losses := []loss{
+		{"one machine", []string{"a"}, []string{"d"}},
+		{"three machines", []string{"a", "b", "c"}, []string{"d", "e", "f"}},
+	}
+	for _, loss := range trials.Draw(t, 1, losses) {
+		t.Run(loss.name, func(t *testing.T) { loseAllUnderWrites(t, loss.machines, loss.replacements) })
+	}
 }
 
 func loseAllUnderWrites(t *testing.T, machines, replacements []string) {
@@ -221,10 +231,7 @@ func TestADroppedTableComesBackFromTheJournal(t *testing.T) {
 			}
 		}
 	}
-	for _, step := range []struct {
-		name string
-		run  func(*Lab)
-	}{
+	runSteps(l, []namedStep{
 		{"at first", both((*journaledSite).loseTable)},
 		{"a bad bucket stops no site", func(l *Lab) { troubleBucket(l, store, blog.site, guestbook.site) }},
 		{"the writer is lost", func(l *Lab) { loseWriter(l, blog.site, guestbook.site) }},
@@ -234,11 +241,7 @@ func TestADroppedTableComesBackFromTheJournal(t *testing.T) {
 		{"a fork and a file of a time", guestbook.readPast},
 		{"a missing object is named", func(l *Lab) { guestbook.loseObject(l, store) }},
 		{"back across all that", both((*journaledSite).returnToFirstDrop)},
-	} {
-		if !subtest(l, step.name, step.run) {
-			return
-		}
-	}
+	})
 }
 
 // visit lets a visitor write for longer than a point can be old. It returns a whole second while that visitor was busy.

@@ -37,7 +37,13 @@ const (
 )
 
 // Main is for TestMain. It builds the programs under test, and returns the exit code of run.
-func Main(run func() int) int {
+func Main(run func() int) (code int) {
+	defer func() {
+		if err := takeIdleDown(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			code = 1
+		}
+	}()
 	if os.Getenv(envPrograms) != "" {
 		return run()
 	}
@@ -81,8 +87,10 @@ type Lab struct {
 	// URL is that of the guestbook, once Deploy has run.
 	URL string
 
-	t   *testing.T
-	dir string
+	t        *testing.T
+	dir      string
+	takeDown func() error
+	isShared bool
 }
 
 // Start starts a lab with the machines a, b and c, and returns when their sshd runs.
@@ -111,6 +119,7 @@ func StartCapped(t *testing.T, image Image, caps Caps) *Lab {
 // startNetwork starts a lab without machines.
 func startNetwork(t *testing.T) *Lab {
 	t.Helper()
+	must.NoError(t, takeIdleDown())
 	dir, err := os.MkdirTemp("", "waypoint-lab-")
 	must.NoError(t, err)
 	l := &Lab{t: t, dir: dir}
@@ -123,17 +132,25 @@ func startNetwork(t *testing.T) *Lab {
 	alive, err := guard.StdinPipe()
 	must.NoError(t, err)
 	must.NoError(t, guard.Start())
-	t.Cleanup(func() {
-		if t.Failed() {
-			l.logJournals()
-		}
+	l.takeDown = func() error {
 		if err := errors.Join(alive.Close(), guard.Wait()); err != nil {
-			t.Errorf("take the lab down: %v\n%s", err, &complaints)
+			return fmt.Errorf("take the lab down: %w\n%s", err, &complaints)
 		}
-	})
+		return nil
+	}
+	t.Cleanup(l.end)
 
 	l.do("up", Programs())
 	return l
+}
+
+// forTest returns the same lab for another test.
+func (l *Lab) forTest(t *testing.T) *Lab {
+	own := &Lab{t: t, dir: l.dir, URL: l.URL, takeDown: l.takeDown}
+	for _, m := range l.Machines {
+		own.Machines = append(own.Machines, &Machine{Name: m.Name, Addr: m.Addr, lab: own})
+	}
+	return own
 }
 
 // command returns a call of the script that runs the lab.

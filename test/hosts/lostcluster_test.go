@@ -54,10 +54,7 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 		store:        s3.ServeSeaweedFS(t, l.Listen(), cached("../seaweedfs/bin/weed")),
 		recoveryFile: filepath.Join(l.dir, "waypoint.recovery"),
 	}
-	for _, step := range []struct {
-		name string
-		run  func(*Lab)
-	}{
+	runSteps(l, []namedStep{
 		{"machines and backups are set up", c.setUp},
 		{"sites are deployed", c.deploySites},
 		{"keys are rotated", rotateKeys},
@@ -69,11 +66,7 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 		{"the sites are whole", c.checkSites},
 		{"the new cluster makes and tests backups", checkNewBackups},
 		{"a trial runs on one machine", c.restoreAsTrial},
-	} {
-		if !subtest(l, step.name, step.run) {
-			return
-		}
-	}
+	})
 }
 
 const bucketLocation = "s3://" + s3.Bucket + "/waypoint"

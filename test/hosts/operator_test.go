@@ -22,6 +22,7 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
+	"waypoint/test/trials"
 )
 
 const (
@@ -60,7 +61,7 @@ func TestRandomOperator(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("FAULTS_DURATION"), "5m"))
 	must.NoError(t, err)
 	l := Start(t, Ready)
-	seed := faultSeed(l)
+	seed := trials.Seed(l.t)
 	t.Logf("to repeat this run: make test-operator SEED=%d", seed)
 	o := startOperator(l)
 	began := time.Now()

@@ -21,9 +21,10 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/trials"
 )
 
-// TestConfirmedWritesOutliveTheirWriter is part of "make test", which runs on busy machines too. So it counts losses,
+// TestConfirmedWritesOutliveTheirWriter is part of "make ci", which runs on busy machines too. So it counts losses,
 // and does not measure pauses. It fails with FAULTS_TAGS=break_waiting.
 func TestConfirmedWritesOutliveTheirWriter(t *testing.T) {
 	l := Start(t, Ready)
@@ -102,7 +103,8 @@ func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
 	book := &site{Ledger: NewLedger(guestbook(l.URL), l.Dial), project: "guestbook", pause: 2 * pace, check: hasNoFiles}
 
 	var hasLostSwarmLeader bool
-	for _, name := range []string{"a", "b", "c"} {
+	victims := trials.Draw(t, 1, []string{"a", "b", "c"})
+	for _, name := range victims {
 		subtest(l, name+" loses power", func(l *Lab) {
 			l.awaitCluster("a", "b", "c")
 			l.awaitMembers("db", "3 of 3 members")
@@ -115,7 +117,7 @@ func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
 			wantPromisedPauses(l, name, append(sites, book))
 		})
 	}
-	if !hasLostSwarmLeader {
+	if len(victims) == len(l.Machines) && !hasLostSwarmLeader {
 		t.Error("no machine has led the swarm when it lost power")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
+	"waypoint/test/trials"
 )
 
 // fragileSite is a site with the ways in which its owner can lose data.
@@ -44,29 +45,6 @@ func deployFragileGuestbook(l *Lab) fragileSite {
 	return fragileSite{
 		versionedSite: deployVersionedGuestbook(l), app: "web", volume: "pictures", mount: "/pictures", uploads: ".",
 		dropTable: []string{"database", "connect", "db", "--", "--command=DROP TABLE entries"}, hasArchive: true,
-	}
-}
-
-// TestWhatWasLostComesBack loses data in three ways, first without a bucket and then with one. Both sites do so at once.
-func TestWhatWasLostComesBack(t *testing.T) {
-	l := Start(t, Ready)
-	l.Init()
-	sites := deployFragileSites(l)
-	loseAll := func(hasBucket bool) func(*Lab) {
-		return func(l *Lab) {
-			for _, s := range sites {
-				subtest(l, s.project, func(l *Lab) {
-					l.t.Parallel()
-					_ = subtest(l, "a deleted upload", s.loseUpload) &&
-						subtest(l, "a dropped table", s.loseTable) &&
-						subtest(l, "a bad update", func(l *Lab) { s.updateBadly(l, hasBucket) })
-				})
-			}
-		}
-	}
-	if subtest(l, "without a bucket", loseAll(false)) {
-		setUpBucket(l, s3.Serve(t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
-		subtest(l, "with a bucket", loseAll(true))
 	}
 }
 
@@ -225,13 +203,13 @@ func TestRestoreFaults(t *testing.T) {
 		{name: "install", text: "==> restore volume"},
 		{name: "verify", text: "==> verify"},
 	}
+	var all []namedStep
 	for _, step := range steps {
 		for _, fault := range updateFaults()[:3] {
-			if !subtest(l, fault.name+" at "+step.name, func(l *Lab) { s.interruptRestore(l, step, fault) }) {
-				return
-			}
+			all = append(all, namedStep{fault.name + " at " + step.name, func(l *Lab) { s.interruptRestore(l, step, fault) }})
 		}
 	}
+	runSteps(l, trials.Draw(t, 2, all))
 }
 
 // interruptRestore expects a restore that fails to change nothing, and to end when it is repeated.

@@ -263,13 +263,25 @@ func moveTo(l *Lab, project, machine string) {
 	awaitVolumes(l, project, func(v *copiespb.Volume) bool { return isWhole(v) && v.GetWriter() == machine })
 }
 
+// namedStep is a subtest that builds on those before it.
+type namedStep struct {
+	name string
+	run  func(*Lab)
+}
+
+// runSteps stops at the first step that fails, because the later ones would only find the same damage.
+func runSteps(l *Lab, steps []namedStep) {
+	for _, step := range steps {
+		if !subtest(l, step.name, step.run) {
+			return
+		}
+	}
+}
+
 // subtest runs a test in a lab that it shares with others. After a failure it logs the state of the volumes.
 func subtest(l *Lab, name string, test func(*Lab)) bool {
 	return l.t.Run(name, func(t *testing.T) {
-		own := &Lab{t: t, dir: l.dir, URL: l.URL}
-		for _, m := range l.Machines {
-			own.Machines = append(own.Machines, &Machine{Name: m.Name, Addr: m.Addr, lab: own})
-		}
+		own := l.forTest(t)
 		defer func() {
 			if t.Failed() {
 				logVolumes(own)

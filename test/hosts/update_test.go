@@ -16,6 +16,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/trials"
 )
 
 // revertLimit is how long a site may stay held after a failure, with a takeover and the restore of a database.
@@ -61,32 +62,20 @@ func updateSteps() []updateStep {
 	}
 }
 
-func TestAFailedUpdateChangesNothing(t *testing.T) {
-	l := Start(t, Ready)
-	l.Init()
-	for _, s := range []versionedSite{deployVersionedWordPress(l), deployVersionedGuestbook(l)} {
-		subtest(l, s.project+" is updated", s.update)
-		subtest(l, s.project+" fails its rehearsal", s.failRehearsal)
-		subtest(l, s.project+" fails atomically", s.failAtomically)
-		subtest(l, s.project+" is rolled back", s.failAndRollBack)
-	}
-	subtest(l, "a tag moves", followTag)
-}
-
 // TestUpdateFaults injects each fault at each step. Both sites are updated at once, and take turns in giving the moment.
 func TestUpdateFaults(t *testing.T) {
 	l := Start(t, Ready)
 	l.Init()
 	sites := []versionedSite{deployVersionedWordPress(l), deployVersionedGuestbook(l)}
+	var all []namedStep
 	for i, step := range updateSteps() {
 		for j, fault := range updateFaults() {
 			first, second := sites[(i+j)%2], sites[(i+j+1)%2]
 			test := func(l *Lab) { interruptUpdates(l, step, fault, first, second) }
-			if !subtest(l, fault.name+" at "+step.name, test) {
-				return
-			}
+			all = append(all, namedStep{fault.name + " at " + step.name, test})
 		}
 	}
+	runSteps(l, trials.Draw(t, 2, all))
 }
 
 // TestARevertEndsWithoutAMemberThatIsCutOff separates the containers of one machine from the others, while that

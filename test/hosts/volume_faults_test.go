@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/trials"
 )
 
 // store is where a machine has mounted its store of volumes.
@@ -64,24 +63,14 @@ func TestVolumeFaults(t *testing.T) {
 	testFaults(l)
 }
 
-// faultSeed returns the seed in FAULTS_SEED, or else a new one.
-func faultSeed(l *Lab) uint64 {
-	text := os.Getenv("FAULTS_SEED")
-	if text == "" {
-		return rand.Uint64N(1e6)
-	}
-	seed, err := strconv.ParseUint(text, 10, 64)
-	must.NoError(l.t, err)
-	return seed
-}
-
 func testFaults(l *Lab) {
-	seed := faultSeed(l)
+	seed := trials.Seed(l.t)
 	l.t.Logf("to repeat this run: FAULTS_SEED=%d make test-machines RUN=TestVolumeFaults", seed)
 	sites := []*site{deployWordPress(l), deployNotes(l, "notes", "", "")}
 
 	faults := volumeFaults()
-	for _, i := range rand.New(rand.NewPCG(seed, 0)).Perm(len(faults)) {
+	order := rand.New(rand.NewPCG(seed, 0)).Perm(len(faults))
+	for _, i := range trials.Draw(l.t, 3, order) {
 		passed := subtest(l, faults[i].name, func(l *Lab) {
 			runTrial(&trial{Lab: l, random: rand.New(rand.NewPCG(seed, uint64(i+1))), sites: sites}, faults[i])
 		})
