@@ -64,8 +64,8 @@ func TestQuotedCommandsAndTopicsExist(t *testing.T) {
 					t.Errorf("%s names the heading %s, which does not exist", file, match[0])
 				}
 			}
-			// The texts of the state machine change only with the node version.
-			isMessage := path.Ext(file) == ".go" && !strings.HasPrefix(file, "fsm/")
+			// The texts of the state machine change only with the node version. Tests run in a clone, which has the pages.
+			isMessage := path.Ext(file) == ".go" && !strings.HasPrefix(file, "fsm/") && !strings.HasPrefix(file, "scripts/testall/")
 			if page := pagePath.FindString(text); isMessage && page != "" {
 				t.Errorf(`%s names %s, which users do not have: write "waypoint help TOPIC"`, file, page)
 			}

@@ -1,4 +1,4 @@
-// Command testall runs the tests that "make test" leaves out, and prints a table of their results. It goes on after
+// Command testall runs the tests that "make ci" leaves out, and prints a table of their results. It goes on after
 // failures, and saves each result at once, so that a run that was stopped can be continued. It must not know any test
 // by name.
 //
@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,8 +21,9 @@ import (
 )
 
 type options struct {
-	suites, pattern, dir string
-	fresh, onlyTable     bool
+	suites, pattern, dir, seed string
+	fresh, onlyTable           bool
+	release, onlyChanged       bool
 }
 
 func main() {
@@ -31,6 +33,9 @@ func main() {
 	flag.StringVar(&o.dir, "results", "bin/test-all", "directory for the results and logs")
 	flag.BoolVar(&o.fresh, "fresh", false, "forget the earlier results of the selected tests")
 	flag.BoolVar(&o.onlyTable, "table", false, "print the table, and run nothing")
+	flag.BoolVar(&o.onlyChanged, "changed", false, "repeat on other kernels and versions only what has changed since the last release")
+	flag.BoolVar(&o.release, "release", false, "run the tests that "+guaranteesPage+" names, with drawn trials")
+	flag.StringVar(&o.seed, "seed", "", "with -release: the seed that draws the trials")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -48,6 +53,14 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	r := &runner{results: results{dir: o.dir}, commit: currentCommit(), out: os.Stdout}
+	if o.release {
+		seed, err := releaseSeed(o)
+		if err != nil {
+			return err
+		}
+		fmt.Println("The trials are drawn with the seed", seed)
+		r.env = releaseEnv(seed)
+	}
 	if o.fresh {
 		if err := r.results.forget(tests); err != nil {
 			return err
@@ -59,7 +72,7 @@ func run(ctx context.Context, o options) error {
 	allPassed := r.results.printTable(os.Stdout, tests, r.commit)
 	switch {
 	case ctx.Err() != nil:
-		return errors.New(`stopped: "make test-all" continues from here`)
+		return errors.New(`stopped: "make ` + filepath.Base(o.dir) + `" continues from here`)
 	case err == nil && !allPassed:
 		return errors.New("not all tests have passed")
 	}
@@ -72,7 +85,41 @@ func selectTests(o options) ([]test, error) {
 	if err != nil {
 		return nil, fmt.Errorf("-run: %w", err)
 	}
-	suites, err := suitesNamed(o.suites)
+	tests, err := candidates(o)
+	if err != nil {
+		return nil, err
+	}
+	tests = slices.DeleteFunc(tests, func(t test) bool { return !pattern.MatchString(t.name) })
+	if len(tests) == 0 {
+		return nil, fmt.Errorf("no test has a name that matches %q", o.pattern)
+	}
+	return tests, nil
+}
+
+// candidates returns the tests among which -run selects.
+func candidates(o options) ([]test, error) {
+	declared, err := declarations()
+	if err != nil {
+		return nil, err
+	}
+	if o.release {
+		return testsNamedIn(guaranteesPage, declared)
+	}
+	tests, err := testsOfSuites(o.suites)
+	if err != nil || !o.onlyChanged {
+		return tests, err
+	}
+	changed, err := changedSinceRelease()
+	if err != nil {
+		return nil, err
+	}
+	needed := withoutNeedlessRepeats(tests, declared, changed)
+	fmt.Printf("Repeats on other kernels and versions that no change calls for: %d. SUITES runs whole suites.\n", len(tests)-len(needed))
+	return needed, nil
+}
+
+func testsOfSuites(names string) ([]test, error) {
+	suites, err := suitesNamed(names)
 	if err != nil {
 		return nil, err
 	}
@@ -83,10 +130,6 @@ func selectTests(o options) ([]test, error) {
 			return nil, fmt.Errorf("list the tests of %s: %w", s.name, err)
 		}
 		tests = append(tests, found...)
-	}
-	tests = slices.DeleteFunc(tests, func(t test) bool { return !pattern.MatchString(t.name) })
-	if len(tests) == 0 {
-		return nil, fmt.Errorf("no test has a name that matches %q", o.pattern)
 	}
 	return tests, nil
 }

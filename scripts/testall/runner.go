@@ -17,6 +17,7 @@ import (
 type runner struct {
 	results results
 	commit  string
+	env     []string  // further variables for the tests
 	out     io.Writer // for the progress
 }
 
@@ -93,6 +94,7 @@ func (r *runner) runBatch(ctx context.Context, s *suite, tests []test, programs 
 	})
 	cmd := command(ctx, goTest(s, tests))
 	cmd.Env = append(os.Environ(), "WAYPOINT_TEST_BIN="+programs) // See test/harness/build.go.
+	cmd.Env = append(cmd.Env, r.env...)
 	cmd.Stdout, cmd.Stderr = b, b
 	if err := cmd.Run(); err != nil {
 		fmt.Fprintf(b, "\n%v\n", err)

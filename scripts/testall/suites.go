@@ -2,12 +2,9 @@ package main
 
 import (
 	"fmt"
-	"go/build"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -28,6 +25,9 @@ type suite struct {
 	list []string
 	// wrapper gets "go test" as its further arguments. It may be empty.
 	wrapper []string
+	// subjects is set if the suite repeats tests on another kernel or version. It has the directories whose code depends on
+	// that version.
+	subjects []string
 }
 
 // test is a top-level test function. Several suites may run the same function.
@@ -44,22 +44,24 @@ func allSuites() []*suite {
 	}
 	current := func(postgres string) *suite {
 		return &suite{
-			name:    "current-" + postgres,
-			tags:    "faults,current",
-			prepare: []string{"make", "prepare-current"},
-			flags:   []string{"-p=3", "-parallel=3"},
-			list:    []string{"test/current/list", postgres},
-			wrapper: []string{"test/current/enter", "env", "WAYPOINT_TEST_POSTGRES=" + postgres},
+			name:     "current-" + postgres,
+			tags:     "faults,current",
+			prepare:  []string{"make", "prepare-current"},
+			flags:    []string{"-p=3", "-parallel=3"},
+			list:     []string{"test/current/list", postgres},
+			wrapper:  []string{"test/current/enter", "env", "WAYPOINT_TEST_POSTGRES=" + postgres},
+			subjects: []string{"database", "runner/databases", "runner/volumes/restic", "internal/bucket/gateway", "test/current"},
 		}
 	}
 	kernel := func(version string) *suite {
 		enter, _ := filepath.Abs("test/kernel/enter") // Without a working directory, the list fails first.
 		return &suite{
-			name:    "kernel-" + version,
-			tags:    "faults,kernel",
-			prepare: []string{"make", "prepare-kernel"},
-			flags:   []string{"-p=1", fmt.Sprintf("-exec='%s' %s", enter, version)},
-			list:    []string{"test/kernel/list"},
+			name:     "kernel-" + version,
+			tags:     "faults,kernel",
+			prepare:  []string{"make", "prepare-kernel"},
+			flags:    []string{"-p=1", fmt.Sprintf("-exec='%s' %s", enter, version)},
+			list:     []string{"test/kernel/list"},
+			subjects: []string{"machine/btrfs", "machine/copies", "internal/sendstream", "test/kernel"},
 		}
 	}
 	hosts := tagged("hosts")
@@ -78,6 +80,10 @@ func allSuites() []*suite {
 			flags:   []string{"-p=3", "-parallel=3"},
 			list:    []string{"test/current/list", "docker"},
 			wrapper: []string{"test/current/with-docker"},
+			subjects: []string{
+				"machine/builds", "machine/disk", "machine/docker", "machine/guard", "machine/pause", "machine/pressure",
+				"runner/databases/containers", "runner/engine", "runner/images", "runner/plugin", "runner/standby", "test/current",
+			},
 		},
 		kernel("6.1"),
 		kernel("6.12"),
@@ -122,40 +128,13 @@ func (s *suite) tests() ([]test, error) {
 	return tests, err
 }
 
-var testFunction = regexp.MustCompile(`(?m)^func (Test\w*)\(\w+ \*testing\.T\)`)
-
 // taggedTests finds the tests below the current directory that are compiled only with the suite's tags.
 func (s *suite) taggedTests() (tests []test, err error) {
-	err = filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+	declared, err := declarations()
+	for _, d := range declared {
+		if !d.compilesWith("") && d.compilesWith(s.tags) {
+			tests = append(tests, d.in(s))
 		}
-		if entry.IsDir() && slices.Contains([]string{".git", "bin", "testdata"}, entry.Name()) {
-			return filepath.SkipDir
-		}
-		if !strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
-		needed, err := s.needsTags(path)
-		if err != nil || !needed {
-			return err
-		}
-		source, err := os.ReadFile(path)
-		for _, match := range testFunction.FindAllSubmatch(source, -1) {
-			tests = append(tests, test{suite: s, pkg: filepath.Dir(path), name: string(match[1])})
-		}
-		return err
-	})
-	return tests, err
-}
-
-// needsTags reports whether a file is compiled with the suite's tags, and not without them.
-func (s *suite) needsTags(path string) (bool, error) {
-	always, err := build.Default.MatchFile(filepath.Split(path))
-	if err != nil || always {
-		return false, err
 	}
-	tagged := build.Default
-	tagged.BuildTags = strings.Split(s.tags, ",")
-	return tagged.MatchFile(filepath.Split(path))
+	return tests, err
 }
