@@ -8,13 +8,21 @@ SHELL := /bin/bash
 # release, all targets and all checkouts share their compiled packages.
 export GOFLAGS := -buildvcs=false -trimpath $(GOFLAGS)
 
+# Without a network, an older Go cannot get the patch release that go.mod asks for.
+ifeq ($(shell scripts/toolchain),local)
+export GOTOOLCHAIN := local
+endif
+
+# Labs, benchmarks and "ci" measure times, so only one of them runs at a time.
+exclusive := scripts/exclusive
+
 # Packages for "race" and benchmarks for "bench".
 PKG ?= ./...
 BENCH ?=
 
 # BENCHFLAGS=-v prints details; BENCHFLAGS=-against=DIR compares with other binaries.
 BENCHFLAGS ?=
-bench := go run ./test/bench $(BENCHFLAGS)
+bench := $(exclusive) go run ./test/bench $(BENCHFLAGS)
 
 # Duration of "soak".
 SOAK ?= 30m
@@ -26,9 +34,8 @@ DURATION ?=
 NODES ?=
 FAULTS ?=
 
-# The suites run whole servers, engines or browsers, most of them as root; the long ones come first.
-# All other packages have unit tests.
-suites := test/e2e runner/plugin/docker test/machines test/restore test/data test/ui test/cluster test/hostile test/entrypoint test/lock test/dumps runner/images test/released runner/plugin/pack runner/plugin/sandbox machine/guard machine/disk machine/pause machine/builds test/dockerd test/install
+# These suites need root, for engines, browsers or namespaces; the long ones come first. "test" has all other packages.
+suites := test/e2e runner/plugin/docker test/machines test/restore test/data test/ui test/entrypoint test/lock test/dumps runner/images runner/plugin/pack runner/plugin/sandbox machine/guard machine/disk machine/pause machine/builds test/dockerd test/install
 suite_packages = $(shell go list $(addprefix ./,$(suites)))
 # These simulate network and disks in the process of the test, so a busy machine is one more fault.
 alone_packages := waypoint/test/faults waypoint/test/faults/network
@@ -77,34 +84,57 @@ picture: setup-test prepare-hosts build ## as root: take the README's picture of
 	go build -o bin/tools/demo ./scripts/demo
 	bin/tools/demo picture
 
-.PHONY: check
-check: lint ## linters and unit tests: needs no root and installs nothing
-	@$(go_test) -p=4 -parallel=8 $(unit_packages)
+# NEEDS says what becomes of the tests that need root or further programs: see internal/need.
+NEEDS ?= skip
+# The long packages come first. Some tests of test/e2e need no root, but "ci" runs them with the rest of their package.
+test_packages = $(if $(filter skip,$(NEEDS)),waypoint/test/e2e) waypoint/test/cluster $(filter-out waypoint/test/cluster,$(unit_packages))
+rest := As root, "make ci" runs the rest: the skipped tests, the linters, and the suites that need root.
+
+# Packages share the programs that they build: see test/harness/build.go.
+test ci-suites: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
+test ci-suites: export WAYPOINT_TEST_NEEDS = $(NEEDS)
 
 .PHONY: test
-test: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
-test: setup-test generated lint alerts ## as root: all that a change must pass, with the race detector
-	@rm -rf "$$WAYPOINT_TEST_BIN" # see test/harness/build.go
-	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
-	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
-	@$(go_test_race) -count=1 -p=1 $(alone_packages)
+test: testsum ## unit tests, the simulation and real clusters; needs only Go, git and make (RACE=1: with the race detector, which needs gcc)
+	@rm -rf "$$WAYPOINT_TEST_BIN"
+	@$(if $(RACE),$(go_test_race),GOGC=400 $(go_test)) -json -count=1 -p=$(if $(RACE),4,5) -parallel=8 $(test_packages) | \
+		bin/tools/testsum $(if $(filter skip,$(NEEDS)),-closing='$(rest)',-skipped)
+
+.PHONY: check
+check: lint test ## the linters, and "test"
+
+.PHONY: ci
+ci: ## as root: all that a change must pass, with the race detector
+	@.ci/run
+
+# The last part of "ci". It uses the programs that "test" has just built.
+.PHONY: ci-suites
+ci-suites: testsum
+	@$(go_test_race) -json -count=1 -p=3 -parallel=4 $(suite_packages) | bin/tools/testsum -skipped
+	@$(go_test_race) -json -count=1 -p=1 $(alone_packages) | bin/tools/testsum -skipped
 	@if reason=$$(test/hosts/supported); then $(MAKE) --no-print-directory test-power-cut; \
 	else printf '\nNOT RUN: the test that cuts the power of a machine, because %s.\n' "$$reason"; fi
 
-# The part of "test" that needs a lab.
+# The part of "ci" that needs a lab.
 .PHONY: test-power-cut
 test-power-cut: setup-hosts
 	@test/hosts/setup --minimal
 	@$(go_test_race) -count=1 -timeout=30m -tags=hosts -run='^TestConfirmedWritesOutliveTheirWriter$$' ./test/hosts
 
+testall = $(if $(TABLE),bin/tools/testall -table,$(exclusive) bin/tools/testall)
+
 .PHONY: test-all
 test-all: export PATH := $(PATH):$(CURDIR)/bin/kubernetes/bin
-test-all: testall ## as root, for hours: all tests that "test" leaves out; continues the last run (FRESH=1, SUITES=hosts, RUN=Redis, TABLE=1)
-	@exec bin/tools/testall -suites="$${SUITES:-}" -run="$${RUN:-}" $(if $(FRESH),-fresh) $(if $(TABLE),-table)
+test-all: testall ## as root, for hours: all tests that "ci" leaves out; continues the last run (FRESH=1, SUITES=hosts, RUN=Redis, TABLE=1)
+	@exec $(testall) -suites="$${SUITES:-}" -run="$${RUN:-}" $(if $(FRESH),-fresh) $(if $(SUITES),,-changed)
 
-.PHONY: testall
-testall:
-	@go build -o bin/tools/ ./scripts/testall
+.PHONY: test-release
+test-release: testall ## as root, for two hours: the tests of the guarantees, with drawn trials; continues the last run (FRESH=1, SEED=n, RUN=Redis, TABLE=1)
+	@exec $(testall) -release -results=bin/test-release -seed="$(SEED)" -run="$${RUN:-}" $(if $(FRESH),-fresh)
+
+.PHONY: testall testsum
+testall testsum:
+	@go build -o bin/tools/ ./scripts/$@
 
 .PHONY: race
 race: setup-test ## only tests, with the race detector: make race PKG=./fsm/...
@@ -127,21 +157,21 @@ endif
 
 .PHONY: test-current
 test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 and a newer Docker (RUN=Redis, SUITES=current-docker: only some)
-	@exec bin/tools/testall -fresh -suites="$${SUITES:-current-17,current-18,current-docker}" -run="$${RUN:-}"
+	@exec $(testall) -fresh -suites="$${SUITES:-current-17,current-18,current-docker}" -run="$${RUN:-}"
 
 .PHONY: test-machines
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
-	go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
 
 .PHONY: test-operator
 test-operator: export FAULTS_SEED := $(SEED)
 test-operator: export FAULTS_DURATION := $(or $(DURATION),30m)
 test-operator: prepare-hosts ## as root, for 30 minutes: random commands and faults on such machines (SEED=n repeats a run, DURATION=5m)
-	go test -vet=off -count=1 -v -timeout=0 -tags=hosts -run='^TestRandomOperator$$' ./test/hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=0 -tags=hosts -run='^TestRandomOperator$$' ./test/hosts
 
 .PHONY: test-kernel
 test-kernel: testall ## as root: test stores and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
-	@exec bin/tools/testall -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"
+	@exec $(testall) -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"
 
 .PHONY: test-arm64
 test-arm64: setup-arm64 ## build the programs for arm64, and run a server, a login and the entrypoint under QEMU
@@ -176,7 +206,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,frameworks,pprof
 
 .PHONY: lint
-lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
+lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck, actionlint
 	@unformatted=$$(gofmt -l .); [[ -z $$unformatted ]] || { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go mod tidy -diff
 	go vet -tags=$(lint_tags) ./...
@@ -185,6 +215,13 @@ lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
 	go vet -C scripts/tools/etcdload ./...
 	go build -C scripts/tools -o ../../bin/tools/ honnef.co/go/tools/cmd/staticcheck
 	bin/tools/staticcheck -tags=$(lint_tags) ./...
+	go build -C scripts/tools -o ../../bin/tools/ github.com/rhysd/actionlint/cmd/actionlint
+	bin/tools/actionlint .github/workflows/*.yml
+
+# It is no part of "ci", because it downloads the Go vulnerability database.
+.PHONY: govulncheck
+govulncheck: ## look for known vulnerabilities in the code that the programs use
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/...
 
 .PHONY: shellcheck
 shellcheck: ## check all shell scripts; needs the program shellcheck, and does not install it
@@ -242,34 +279,34 @@ bench-data: setup-machines build
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-volume
 bench-volume: prepare-hosts
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts -bars
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts -bars
 
 # Only the second part needs machines. Its peer is release 0.4.
 .PHONY: bench-volume-rounds
 bench-volume-rounds: setup-test prepare-hosts
-	go test -vet=off -count=1 -v -timeout=30m -tags=faults -run='^TestCostOf' ./test/copies -bars || missed=yes; \
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfARowOfMariaDB$$' ./test/hosts -bars; \
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=faults -run='^TestCostOf' ./test/copies -bars || missed=yes; \
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfARowOfMariaDB$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
 # The first part has no volumes. The second part has them, and needs machines.
 .PHONY: bench-update
 bench-update: setup-bench prepare-hosts build
 	$(bench) update || missed=yes; \
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars
 
 .PHONY: bench-restore
 bench-restore: prepare-hosts
-	go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='CostsSeconds$$|^TestCostOfTheJournal$$|^TestACheckpointHas' ./test/hosts -bars
+	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='CostsSeconds$$|^TestCostOfTheJournal$$|^TestACheckpointHas' ./test/hosts -bars
 
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors
 bench-neighbors: prepare-hosts
-	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestNeighborsCarryOn$$' ./test/hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestNeighborsCarryOn$$' ./test/hosts
 
 # It needs DNS servers and a browser, and no peer.
 .PHONY: bench-visitor
@@ -283,7 +320,7 @@ bench-tools:
 
 .PHONY: soak
 soak: build ## run a mixed load for 30 minutes (SOAK=2m: shorter)
-	go run ./test/soak $(SOAK)
+	$(exclusive) go run ./test/soak $(SOAK)
 
 .PHONY: fuzz
 fuzz: export FUZZTIME ?= 30s
@@ -299,8 +336,8 @@ faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
 faults: prepare-faults ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
-	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
-	$(if $(SEED)$(FAULTS),,$(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
+	FAULTS="$(FAULTS)" $(exclusive) go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
+	$(if $(SEED)$(FAULTS),,$(exclusive) $(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
 	$(if $(SEED)$(FAULTS),,$(MAKE) test-machines RUN=TestVolumeFaults)
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
@@ -321,6 +358,7 @@ prepare-faults: setup-test setup-internet setup-faults build
 	@scripts/build-released 0.2 >/dev/null
 	@scripts/build-released 0.3 >/dev/null
 	@scripts/build-released 0.4 >/dev/null
+	@scripts/build-released 0.5 >/dev/null
 prepare-hosts: setup-hosts
 	@test/hosts/setup
 	@test/compose/setup
@@ -336,5 +374,6 @@ prepare-previews: setup-test
 
 setup-%:
 	@scripts/setup $*
+	@[[ $* != test || $$(uname -s) != Linux || $$EUID -ne 0 ]] || test/dockerd/setup
 	@[[ $* != test && $* != machines && $* != hosts && $* != current && $* != bench ]] || go mod download -C examples/guestbook # their machines have no network
 	@[[ $* != test ]] || go mod download -C scripts/tools # nor has the test that builds the conformance suite
