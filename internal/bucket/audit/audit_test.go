@@ -208,7 +208,7 @@ func TestSegmentsThatABackupDoesNotNeedAreNotListed(t *testing.T) {
 }
 
 func TestMalformedObjectsAreRefusedQuickly(t *testing.T) {
-	if key := openKeyFile([]byte(`{"N": 1073741824, "r": 8, "p": 1, "salt": "", "data": ""}`), "password"); key != nil {
+	if key, err := openKeyFile([]byte(`{"N": 1073741824, "r": 8, "p": 1, "salt": "", "data": ""}`), "password"); key != nil || err == nil || isLack(err) {
 		t.Error("a key file that asks for a terabyte of memory was opened")
 	}
 	rapid.Check(t, func(r *rapid.T) {

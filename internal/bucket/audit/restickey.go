@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -8,6 +9,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"path"
+
+	"waypoint/errs"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/crypto/scrypt"
@@ -19,8 +22,10 @@ const (
 	maxKeyFiles  = 4
 	maxKeyFile   = 16 << 10 // bytes
 	maxIndexFile = 64 << 20 // bytes, also after decompression; restic begins a new file at about 8 MiB
-	// Restic chooses the parameters of scrypt for half a second and 60 MB. These bounds leave room for fast machines.
-	maxScryptN, maxScryptR, maxScryptP = 1 << 17, 8, 64
+	// Restic chooses the parameters of scrypt for half a second and 60 MB, and a busy machine gets a small N with a large p.
+	// So the time is bounded by their product. These bounds leave room for fast machines.
+	maxScryptN, maxScryptR, maxScryptP = 1 << 17, 8, 1 << 16
+	maxScryptWork                      = 1 << 26
 
 	resticKeySize, resticMACSize = 32, 16
 	compressedFormat             = 2 // the first byte of a compressed object
@@ -31,37 +36,47 @@ type resticKey []byte
 
 // findKey returns the first of the key files that the repository's password opens, and the key in it.
 func findKey(ctx context.Context, r repository, names []string) (string, resticKey, error) {
+	var failure error = lack("its object in the folder keys")
+	if len(names) > maxKeyFiles {
+		failure = errs.New(errs.Conflict, "cannot check a repository with more than %d keys", maxKeyFiles)
+	}
 	for _, name := range names[:min(len(names), maxKeyFiles)] {
 		text, err := r.read(ctx, name, maxKeyFile)
 		if err != nil {
 			return "", nil, err
 		}
-		if key := openKeyFile(text, r.password()); key != nil {
+		key, err := openKeyFile(text, r.password())
+		if key != nil {
 			return name, key, nil
 		}
+		failure = cmp.Or(err, failure)
 	}
-	return "", nil, lack("its object in the folder keys")
+	return "", nil, failure
 }
 
-// openKeyFile returns nil for a wrong password, and for a malformed file.
-func openKeyFile(text []byte, password string) resticKey {
+// openKeyFile returns nil for a wrong password, and for a malformed file. An error means that the file may be sound.
+func openKeyFile(text []byte, password string) (resticKey, error) {
 	var file struct {
 		N, R, P    int
 		Salt, Data []byte
 	}
 	err := json.Unmarshal(text, &file)
-	if err != nil || file.N > maxScryptN || file.R < 1 || file.R > maxScryptR || file.P < 1 || file.P > maxScryptP {
-		return nil
+	if err != nil || min(file.N, file.R, file.P) < 1 {
+		return nil, nil
+	}
+	if file.N > maxScryptN || file.R > maxScryptR || file.P > maxScryptP || file.N*file.R*file.P > maxScryptWork {
+		return nil, errs.New(errs.Conflict, "cannot check a repository whose key takes so long to derive (scrypt with N=%d, r=%d, p=%d)",
+			file.N, file.R, file.P)
 	}
 	derived, err := scrypt.Key([]byte(password), file.Salt, file.N, file.R, file.P, resticKeySize)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	var master struct{ Encrypt []byte }
 	if json.Unmarshal(resticKey(derived).decrypt(file.Data), &master) != nil || len(master.Encrypt) != resticKeySize {
-		return nil
+		return nil, nil
 	}
-	return master.Encrypt
+	return master.Encrypt, nil
 }
 
 // decrypt does not check the MAC at the end. The names of objects show damage, and a wrong key yields no JSON.
