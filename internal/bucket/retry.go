@@ -21,6 +21,11 @@ const (
 	minRetryWait  = 100 * time.Millisecond
 	maxRetryWait  = 3 * time.Second
 
+	// The first attempt of an upload of at most smallUpload bytes ends after smallUploadLimit, so that one connection that
+	// hangs does not stop a journal. Later attempts have the usual time, which a slow store needs.
+	smallUpload      = 1 << 20
+	smallUploadLimit = 5 * time.Second
+
 	maxDocument = 8 << 20 // bytes of an answer in XML
 )
 
@@ -37,7 +42,12 @@ func (r *Remote) sendRepeating(ctx context.Context, request Request) (*http.Resp
 func (r *Remote) repeat(ctx context.Context, request Request) (*http.Response, error) {
 	delays := backoff.New(minRetryWait, maxRetryWait)
 	for attempt := 1; ; attempt++ {
-		resp, err := r.sendOnce(ctx, request)
+		send := r.sendOnce
+		isSmallUpload := request.Method == http.MethodPut && request.Stream == nil && len(request.Body) <= smallUpload
+		if attempt == 1 && isSmallUpload && !r.store.GetGateway() {
+			send = r.sendSmall
+		}
+		resp, err := send(ctx, request)
 		hasDocument := request.Method == http.MethodPost || request.Method == http.MethodGet && request.Object == ""
 		if err == nil && hasDocument {
 			err = r.readDocument(request, resp)
@@ -49,6 +59,17 @@ func (r *Remote) repeat(ctx context.Context, request Request) (*http.Response, e
 			return nil, err
 		}
 	}
+}
+
+// sendSmall is sendOnce within smallUploadLimit.
+func (r *Remote) sendSmall(ctx context.Context, request Request) (*http.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, smallUploadLimit)
+	defer cancel()
+	resp, err := r.sendOnce(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return resp, r.readDocument(request, resp)
 }
 
 // attemptsFor returns how often a request is sent that fails with an error.

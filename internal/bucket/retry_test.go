@@ -2,6 +2,7 @@ package bucket_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"waypoint/errs"
 	"waypoint/test/must"
@@ -57,6 +59,23 @@ func TestTheEndOfAnUploadIsRepeatedAfterAnErrorInsideASuccess(t *testing.T) {
 	if object, err := c.Stat(t.Context(), "own/a"); object.Size < size || ends.Load() != 2 {
 		t.Errorf("after %d attempts, the object has %d bytes: %v", ends.Load(), object.Size, err)
 	}
+}
+
+func TestASmallUploadThatHangsIsRepeatedSoon(t *testing.T) {
+	t.Parallel()
+	store := s3.StartInMemory(t, "127.0.0.1:0")
+	var uploads atomic.Int32
+	store.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		hangs := r.Method == http.MethodPut && uploads.Add(1) == 1
+		if hangs {
+			_, _ = io.Copy(io.Discard, r.Body) // Only then does the server notice that the client has gone.
+			<-r.Context().Done()
+		}
+		return hangs
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // The transport would give up after a minute.
+	defer cancel()
+	must.NoError(t, newClient(t, store).Put(ctx, "own/a", bytes.NewReader([]byte("entry"))))
 }
 
 func TestADownloadDoesNotResumeInAnotherObject(t *testing.T) {
