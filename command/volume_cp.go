@@ -255,6 +255,9 @@ func (t *fileTransfer) show(env *cli.Env, stats filetree.Stats) error {
 		fmt.Fprintf(env.Stderr, "Warning: left out %s, such as sockets, pipes and devices.\n",
 			amount.Count(stats.Special, "special file"))
 	}
+	if stats.Warning != "" {
+		fmt.Fprintf(env.Stderr, "Warning: %s.\n", output.Escape(stats.Warning))
+	}
 	noteLostAttributes(env.Stderr, stats)
 	if t.copy.Adopt {
 		noteOwners(env.Stderr, stats)

@@ -2,6 +2,7 @@ package filetree
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -15,7 +16,7 @@ import (
 
 // Copy copies a file or a directory between two trees, as "cp -a" does. It leaves out the files that the target has
 // with the same size, time, mode, owner and extended attributes, and continues large files where an earlier Copy
-// has stopped.
+// has stopped. A SQLite database gets exactly the sidecars that it has in the source.
 type Copy struct {
 	From, To       Tree
 	Source, Target string
@@ -31,6 +32,8 @@ type Copy struct {
 	// NoSetID is for downloads. Files lose their setuid and setgid bits and their capabilities, with which an app could
 	// gain rights on the user's computer.
 	NoSetID bool
+	// ByContent is for restores. It also compares the contents of files, because damage can leave their sizes and times.
+	ByContent bool
 }
 
 // Run copies the files.
@@ -48,6 +51,7 @@ func (c Copy) Run() (stats Stats, err error) {
 	_ = os.Remove(survey.Name()) // The open file stays.
 	buffered := bufio.NewWriter(survey)
 	request := Request{Action: actionSurvey, Path: unpack.Path, Single: unpack.Single, Adopt: c.Adopt, NoSetID: c.NoSetID}
+	request.ByContent = c.ByContent
 	_, err = c.To.Do(request, noInput(), buffered)
 	if err := errors.Join(err, buffered.Flush()); err != nil {
 		return stats, err
@@ -56,6 +60,23 @@ func (c Copy) Run() (stats Stats, err error) {
 	if err := c.checkTarget(unpack, readSurvey()); err != nil {
 		return stats, err
 	}
+	stale, err := c.staleSidecars(unpack.Path, readSurvey())
+	if err != nil {
+		return stats, err
+	}
+	stats, err = c.transfer(unpack, readSurvey())
+	switch {
+	case err != nil:
+	case unpack.Single:
+		err = c.copySidecars(unpack.Path, &stats)
+	case len(stale) > 0:
+		err = Remove(c.To, stale)
+	}
+	return stats, err
+}
+
+// transfer sends the files that the survey of the target lacks.
+func (c Copy) transfer(unpack Request, survey io.Reader) (stats Stats, err error) {
 	var unpacked Stats
 	err = pipe(func(w io.Writer) (err error) {
 		if c.Progress != nil {
@@ -63,13 +84,15 @@ func (c Copy) Run() (stats Stats, err error) {
 		}
 		request := Request{
 			Action: actionPack, Path: c.Source, Mirror: c.Mirror, Owner: c.Owner, Adopt: c.Adopt, NoSetID: c.NoSetID,
+			ByContent: c.ByContent,
 		}
-		stats, err = c.From.Do(request, readSurvey(), w)
+		stats, err = c.From.Do(request, survey, w)
 		return err
 	}, func(r io.Reader) (err error) {
 		unpacked, err = c.To.Do(unpack, r, io.Discard)
 		return err
 	})
+	stats.Warning = cmp.Or(unpacked.Warning, stats.Warning)
 	stats.Adopted, stats.NewOwner = unpacked.Adopted, unpacked.NewOwner
 	stats.Lost, stats.LostText = unpacked.Lost, unpacked.LostText
 	if err == nil && stats.Attributes > 0 && unpacked.Attributes == 0 {

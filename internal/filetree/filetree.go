@@ -6,6 +6,8 @@
 package filetree
 
 import (
+	"archive/tar"
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -51,14 +53,16 @@ type Request struct {
 	Owner  *Owner // replaces the owners of the files
 	Page   Page   // limits a list of one level; runners before 0.5 ignore it
 	Adopt  bool   // see Copy; runners before 0.5 ignore it
+	Limit  int64  // if positive, at most so many bytes are read; runners before 0.6 ignore it
 
 	// The remaining fields are set by Copy.
 
-	Single  bool   // Path is the one file that is unpacked, and not a directory
-	Mirror  bool   // files that the source lacks are deleted
-	KeepTop bool   // the directory at Path keeps its owner and mode, if it is in use
-	Marker  string // the name of a file that the directory has until it is complete
-	NoSetID bool   // see Copy
+	Single    bool   // Path is the one file that is unpacked, and not a directory
+	Mirror    bool   // files that the source lacks are deleted
+	KeepTop   bool   // the directory at Path keeps its owner and mode, if it is in use
+	Marker    string // the name of a file that the directory has until it is complete
+	NoSetID   bool   // see Copy
+	ByContent bool   // see Copy
 }
 
 // Stats count what a call has done.
@@ -74,6 +78,14 @@ type Stats struct {
 	Attributes int    `json:"attributes,omitempty"`           // extended attributes in the stream
 	Lost       int    `json:"lost_attributes,omitempty"`      // those that the target has not got
 	LostText   string `json:"lost_attributes_text,omitempty"` // a line with the file and the reason for the first of them
+
+	Warning string `json:"warning,omitempty"` // says that the files are only a part of a database
+}
+
+func (s *Stats) addFiles(more Stats) {
+	s.Files += more.Files
+	s.Bytes += more.Bytes
+	s.Unchanged += more.Unchanged
 }
 
 // Tree is a directory with all that is below it. It takes one call at a time.
@@ -109,7 +121,7 @@ func isWithin(name, dir string) bool {
 // Dir is a Tree on this machine.
 type Dir struct {
 	Path   string
-	Within string // if set, requests must be about this path in the tree, or about one below it
+	Within string // if set, requests must be about this path in the tree, about one below it, or about its SQLite sidecars
 	// Shared is true on the disk of a server, where writes must leave room, and must not delay those of others. A file
 	// that an app has open for writing is neither replaced nor deleted there; the error has the kind Conflict.
 	Shared bool
@@ -153,12 +165,16 @@ func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
 	case actionSurvey:
 		return Stats{}, survey(root, name, req, out)
 	case actionRead:
-		return Stats{}, top.walk(0, func(f found) error { return f.copyContent(out) })
+		return Stats{}, top.walk(0, func(f found) error { return f.copyContent(out, req.Limit) })
 	case actionPack:
-		return pack(top, req, in, out)
+		stats, err := pack(top, req, in, out)
+		stats.Warning = warnOfPart(root, name)
+		return stats, err
 	case actionUnpack:
 		req.Path = name
-		return d.unpack(root, req, in)
+		stats, err := d.unpack(root, req, in)
+		stats.Warning = warnOfPart(root, name)
+		return stats, err
 	}
 	return Stats{}, errs.New(errs.Unimplemented, "the action %q is unknown: upgrade the runner", req.Action)
 }
@@ -166,7 +182,8 @@ func (d Dir) do(req Request, in io.Reader, out io.Writer) (Stats, error) {
 // Admit is like Clean, but also refuses a path that is outside of Within.
 func (d Dir) Admit(given string) (string, error) {
 	name, err := Clean(given)
-	if err == nil && !isWithin(name, path.Join(".", d.Within)) {
+	within := path.Join(".", d.Within)
+	if err == nil && !isWithin(name, within) && databaseOf(name) != within {
 		err = errs.New(errs.PermissionDenied, "%q is outside of %q", given, d.Within)
 	}
 	return name, err
@@ -243,13 +260,31 @@ func Read(t Tree, name string, w io.Writer) error {
 }
 
 // Pack writes a tar stream for a download. A directory is "./" in that stream, and any other file has its base name.
-// Files lose their setuid and setgid bits and their capabilities, as with Copy.NoSetID.
+// Files lose their setuid and setgid bits and their capabilities, as with Copy.NoSetID. A SQLite database is followed by
+// its sidecars.
 func Pack(t Tree, name string, w io.Writer) (stats Stats, err error) {
-	err = pipe(func(packed io.Writer) (err error) {
-		stats, err = t.Do(Request{Action: actionPack, Path: name}, noInput(), packed)
-		return err
-	}, func(packed io.Reader) error { return dropSetID(packed, w) }) // An older runner cannot be asked for that.
-	return stats, err
+	names, err := WithSidecars(t, name)
+	if err != nil {
+		return stats, err
+	}
+	buffered := bufio.NewWriterSize(w, bufferSize)
+	archive := tar.NewWriter(buffered)
+	for i, name := range names {
+		var packed Stats
+		err := pipe(func(w io.Writer) (err error) {
+			packed, err = t.Do(Request{Action: actionPack, Path: name}, noInput(), w)
+			return err
+		}, func(r io.Reader) error { return dropSetID(r, archive) }) // An older runner cannot be asked for that.
+		if i == 0 {
+			stats = packed
+		} else {
+			stats.addFiles(packed)
+		}
+		if err != nil {
+			return stats, err // The archive gets its end only if the source has succeeded.
+		}
+	}
+	return stats, errors.Join(archive.Close(), buffered.Flush())
 }
 
 // Upload is like Unpack, but adopts the owners of the target; see Copy.Adopt. If the directory is in use, it keeps its

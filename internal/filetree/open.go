@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 	"syscall"
 
 	"waypoint/errs"
@@ -21,16 +20,6 @@ var errOpen = errors.New(`an app has this file open for writing or mounted, and 
 	`To change one file, stop the app with "waypoint scale APP=0", repeat the command, and start it with ` +
 	`"waypoint scale APP=1". For a whole volume, "waypoint volume cp -replace" and "waypoint restore VOLUME" ` +
 	`restart the apps themselves`)
-
-// databaseOf returns the SQLite database to which a file would belong as a journal, or "".
-func databaseOf(name string) string {
-	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
-		if database, ok := strings.CutSuffix(name, suffix); ok {
-			return database
-		}
-	}
-	return ""
-}
 
 // checkClosed refuses a path if a file at it, or up to depth levels below it, is open for writing. It also refuses the
 // journals of an open database, which SQLite opens only at times.

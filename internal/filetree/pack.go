@@ -122,7 +122,7 @@ func (p *packer) add(f found) error {
 }
 
 func (p *packer) addRegular(f found, header *tar.Header, present *Entry) error {
-	isUnchanged := present.isCopyOf(f.Entry) && (present.Link == "" || present.Link == f.attributeDigest(p.req))
+	isUnchanged := present.isCopyOf(f.Entry) && f.hasDigest(present.Link, p.req)
 	if isUnchanged {
 		p.stats.Unchanged++
 		return nil
@@ -171,20 +171,23 @@ func (f found) open() (*os.File, fs.FileInfo, error) {
 	return file, info, nil
 }
 
-func (f found) copyContent(w io.Writer) error {
+func (f found) copyContent(w io.Writer, limit int64) error {
 	file, info, err := f.open()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	_, err = io.CopyN(w, file, info.Size())
+	size := info.Size()
+	if limit > 0 {
+		size = min(size, limit)
+	}
+	_, err = io.CopyN(w, file, size)
 	return err
 }
 
 // dropSetID copies a tar stream, without the setuid and setgid bits and the capabilities of its files.
-func dropSetID(in io.Reader, out io.Writer) error {
-	buffered := bufio.NewWriterSize(out, bufferSize)
-	from, to := tar.NewReader(in), tar.NewWriter(buffered)
+func dropSetID(in io.Reader, to *tar.Writer) error {
+	from := tar.NewReader(in)
 	buffer := make([]byte, bufferSize)
 	for {
 		header, err := from.Next()
@@ -208,12 +211,6 @@ func dropSetID(in io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	// The archive gets its end only if the source has succeeded.
-	if _, err := io.Copy(io.Discard, in); err != nil {
-		return err
-	}
-	if err := to.Close(); err != nil {
-		return err
-	}
-	return buffered.Flush()
+	_, err := io.Copy(io.Discard, in) // The source may fail after its last file.
+	return err
 }

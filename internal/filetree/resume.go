@@ -54,7 +54,7 @@ func survey(root *os.Root, target string, req Request, out io.Writer) error {
 				f.UID = anyOwner
 			}
 			if f.Mode.IsRegular() {
-				f.Link = f.attributeDigest(req)
+				f.Link = f.surveyDigest(req)
 			}
 			return f.Encode(out)
 		})
@@ -63,6 +63,27 @@ func survey(root *os.Root, target string, req Request, out io.Writer) error {
 		return nil // What is not listed is copied.
 	}
 	return err
+}
+
+// surveyDigest covers the attributes of a regular file and, if the request asks for that, its content. It is empty if it
+// cannot be computed.
+func (f found) surveyDigest(req Request) string {
+	if !req.ByContent {
+		return f.attributeDigest(req)
+	}
+	content := sha256.New()
+	if f.copyContent(content, 0) != nil {
+		return ""
+	}
+	return fmt.Sprintf("%s%x", f.attributeDigest(req), content.Sum(nil))
+}
+
+// hasDigest compares a file with the digest in a survey. A content that the target could not read counts as different.
+func (f found) hasDigest(surveyed string, req Request) bool {
+	if surveyed == "" {
+		return !req.ByContent
+	}
+	return surveyed == f.surveyDigest(req)
 }
 
 func surveyParts(root *os.Root, target string, single bool, out io.Writer) error {
@@ -126,7 +147,7 @@ func sortKey(name string) string {
 	return strings.ReplaceAll(name, "/", "\x00")
 }
 
-// isCopyOf reports whether the target's file needs no transfer. Like rsync, it does not compare the content.
+// isCopyOf reports whether the target's file looks like that of the source, without a look at its content.
 func (e *Entry) isCopyOf(source Entry) bool {
 	if e == nil {
 		return false

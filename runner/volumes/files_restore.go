@@ -49,10 +49,13 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 				return err
 			}
 			mirrors := work.GetDelete() && top.Mode.IsDir()
-			stats, err := filetree.Copy{From: from, To: to, Source: name, Target: target, Name: ".", Mirror: mirrors}.Run()
+			stats, err := filetree.Copy{From: from, To: to, Source: name, Target: target, Name: ".", Mirror: mirrors, ByContent: true}.Run()
 			message = fmt.Sprintf("restored %s (%s)", amount.Count(stats.Files, "file"), amount.Bytes(uint64(stats.Bytes)))
 			if stats.Lost > 0 {
 				fmt.Fprintf(j.Output, "Warning: left out %s:\n%s", amount.Count(stats.Lost, "extended attribute"), stats.LostText)
+			}
+			if stats.Warning != "" {
+				fmt.Fprintf(j.Output, "Warning: %s.\n", stats.Warning)
 			}
 			if stats.Unchanged > 0 {
 				message += fmt.Sprintf("; the volume had %d more already", stats.Unchanged)
@@ -67,7 +70,13 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 		return "", errs.New(errs.NotFound, `that backup has no %s, so nothing was changed: `+
 			`choose an earlier one with -at, or look for the file with "waypoint volume ls -at"`, path.Join("/", name))
 	}
-	err = useFiles(ctx, writer, func(to filetree.Tree) error { return filetree.Remove(to, []string{name}) })
+	err = useFiles(ctx, writer, func(to filetree.Tree) error {
+		names, err := filetree.WithSidecars(to, name)
+		if err != nil {
+			return err
+		}
+		return filetree.Remove(to, names)
+	})
 	return "deleted, because the backup does not have it", err
 }
 

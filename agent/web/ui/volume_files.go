@@ -176,7 +176,11 @@ func (a *attachment) copyFrom(tree filetree.Tree, file string) error {
 	if err != nil {
 		return err
 	}
-	if !entry.Mode.IsDir() {
+	names, err := filetree.WithSidecars(tree, file)
+	if err != nil {
+		return err
+	}
+	if !entry.Mode.IsDir() && len(names) == 1 {
 		return filetree.Read(tree, file, a)
 	}
 	a.name += ".tar"

@@ -54,5 +54,9 @@ func (r *Repository) RestorePath(ctx context.Context, s Snapshot, root, name, di
 		return err
 	}
 	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(path.Join(root, name))
-	return r.restore(ctx, s, dir, size, 1, progress, "--include="+pattern)
+	flags := []string{"--include=" + pattern}
+	for _, suffix := range filetree.SidecarSuffixes() {
+		flags = append(flags, "--include="+pattern+suffix)
+	}
+	return r.restore(ctx, s, dir, size, 1, progress, flags...)
 }
