@@ -178,14 +178,12 @@ func (t *target) checkStarted(ctx context.Context, names []string, showAll bool)
 		if err != nil {
 			return err
 		}
-		for line := range strings.Lines(output) {
-			// The stack trace of a Python program says nothing to users.
-			if !strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "Traceback") {
-				t.printf("%s | %s", name, strings.TrimRight(line, "\n"))
-			}
+		lines := linesForUsers(output)
+		for _, line := range lines {
+			t.printf("%s | %s", name, line)
 		}
 		if reason != "" {
-			return errs.New(errs.Conflict, "%s has failed: %s", name, reason)
+			return errs.New(errs.Conflict, "%s has failed: %s%s", name, reason, quoteLast(lines))
 		}
 	}
 	return nil
