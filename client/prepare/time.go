@@ -34,10 +34,8 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 		}
 		return now.Add(-ago), toSecond, nil
 	}
-	bare, inUTC := strings.CutSuffix(text, " UTC")
-	if inUTC {
-		now = now.UTC()
-	}
+	bare, zone := cutZone(text, now)
+	now = now.In(zone)
 	today := now.Format(time.DateOnly)
 	// The calendar is counted in UTC, where each day has 24 hours.
 	yesterday := time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
@@ -65,6 +63,21 @@ func parseAt(text string, now time.Time) (time.Time, precision, error) {
 	}
 	return time.Time{}, toSecond, errs.New(errs.Invalid, `%q is not a time like "10:30", "yesterday", "yesterday 18:00", `+
 		`"2026-03-01", "2026-03-01 10:30:15", "2026-03-01T10:30:15Z" or "15m"`, text)
+}
+
+// cutZone removes the zone that TimeLayout prints from the end of a text. Abbreviations are ambiguous, so it knows only UTC
+// and those that the zone of now has had within a year. Without one of them, it returns the text and the zone of now.
+func cutZone(text string, now time.Time) (string, *time.Location) {
+	if bare, ok := strings.CutSuffix(text, " UTC"); ok {
+		return bare, time.UTC
+	}
+	for weeks := range 53 {
+		name, offset := now.AddDate(0, 0, -7*weeks).Zone()
+		if bare, ok := strings.CutSuffix(text, " "+name); ok && name != "" {
+			return bare, time.FixedZone(name, offset)
+		}
+	}
+	return text, now.Location()
 }
 
 // parseLocal reads a date with a time of day, in the zone of now.
