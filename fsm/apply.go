@@ -31,6 +31,7 @@ const (
 	nodeVersion5 = 5 // came with release 0.3
 	nodeVersion6 = 6 // came with release 0.4
 	nodeVersion7 = 7 // came with release 0.5
+	nodeVersion8 = 8 // came with release 0.6
 )
 
 // active reports whether the cluster has activated a version of the node protocol. Until it has, some node may

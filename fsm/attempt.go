@@ -150,6 +150,7 @@ func afterJob(o *op, ended *jobpb.Job, was jobpb.State) {
 		{recordImageJob, true},
 		{finishRestoreByDeployment, hasRun},
 		{finishImport, hasRun},
+		{branchAfterJob, hasRun},
 		{releaseCheckpointOf, true},
 		{expireAfterRestore, true},
 		{cancelFollowers, true},

@@ -175,6 +175,12 @@ func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 			Isolated:  true,
 			IsTest:    job.GetSpec().TestsRestore(),
 		}
+		if err := keepCopyOffline(o, job.GetSpec(), fork, c); err != nil {
+			return err
+		}
+	}
+	if err := checkIsOffline(o, job.GetSpec(), fork); err != nil {
+		return err
 	}
 	fork.JobId = job.GetId()
 	state.Put(o.WriteTx, fork)
@@ -192,7 +198,7 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		Id:            job.GetId(),
 		CheckpointId:  c.GetId(),
 		Point:         work.GetPoint(),
-		Newest:        work.GetNewest() || (!isChosen && hasOnlyLostDatabases(o, c)),
+		Newest:        work.GetNewest() || (!isChosen && state.HasOnlyLostDatabases(o.Tx, c)),
 		LostVolumes:   old.GetLostVolumes(),
 		LostDatabases: old.GetLostDatabases(),
 	}
@@ -225,18 +231,6 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		return r, nil
 	}
 	return r, returnSettings(o, c, workspace)
-}
-
-// hasOnlyLostDatabases reports whether a checkpoint is the last one of databases that no longer exist, and has no files
-// that their rows must match. All of their archives is then the best that is left.
-func hasOnlyLostDatabases(o *op, c *checkpointpb.Checkpoint) bool {
-	exists := func(db *checkpointpb.Database) bool { return o.Database(db.GetRecord().GetId()) != nil }
-	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
-	all := o.Checkpoints(c.GetProject(), c.GetWorkspace())
-	isWhole := func(later *checkpointpb.Checkpoint) bool { return later.GetSavedAt() != nil && !later.GetPartial() }
-	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole)
-	return isLast && len(c.GetDatabases()) > 0 &&
-		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
 }
 
 // noteLacking adds to a restore the data that was left out of the checkpoint, and that the workspace does not have.

@@ -62,6 +62,7 @@ func enterRestorePhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) 
 		if err := checkDataIsBack(o, r, c); err != nil {
 			return err
 		}
+		branchInSteps(o, r, c)
 		r.LostVolumes = slices.DeleteFunc(r.LostVolumes, func(name string) bool { return slices.Contains(r.GetVolumes(), name) })
 		r.LostDatabases = slices.DeleteFunc(r.LostDatabases, func(name string) bool { return c.Database(name) != nil })
 		if fork := proto.CloneOf(o.Fork(c.GetProject(), r.GetWorkspace())); fork != nil {

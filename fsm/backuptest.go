@@ -67,6 +67,10 @@ func checkStaysOffline(o *op, ref *apppb.Ref, inDocker, isDatabase bool) error {
 	case isDatabase:
 		obstacle = "the first database block of a workspace cannot be rehearsed: deploy that block first"
 	}
+	if obstacle != "" && o.Fork(ref.GetProject(), ref.GetWorkspace()).GetOffline() {
+		return errs.New(errs.Conflict, "%s cannot run in a copy that is offline: %s. Or restore another copy with -online",
+			ref.GetApp(), obstacle)
+	}
 	if obstacle != "" {
 		return errs.New(errs.Conflict, "%s cannot run in a test or a trial: %s", ref.GetApp(), obstacle)
 	}

@@ -42,6 +42,7 @@ func keepSettings(o *op, project, workspace string) {
 		Secrets:          secrets,
 		Hostnames:        o.Hostnames(&apppb.Ref{Project: project, Workspace: workspace}),
 		ProjectVariables: o.Project(project).GetVariables(),
+		Branches:         o.Project(project).BranchesOf(workspace),
 	}
 	state.Put(o.WriteTx, c)
 }

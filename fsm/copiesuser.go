@@ -146,6 +146,9 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 		row.Handover.OfUpdate = true
 		handover.FindSnapshot(row, c.GetSnapshotId()).OfUpdate = true
 	}
+	if o.UpdateOf(o.caller.job) == nil {
+		branchToSnapshot(o, v, handover.FindSnapshot(v, request.GetSnapshotId()))
+	}
 	return saveCopies(o, row), nil
 }
 

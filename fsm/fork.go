@@ -75,6 +75,7 @@ func forkBegin(o *op, _ *commandpb.ForkBegin) (*commandpb.Result, error) {
 		IsTest:           old.GetIsTest(),
 		IsRehearsal:      old.GetIsRehearsal(),
 		InternalNetworks: old.GetInternalNetworks(),
+		Offline:          old.GetOffline(),
 	})
 	return done(workspace), nil
 }

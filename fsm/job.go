@@ -74,6 +74,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := beginCopy(o, row); err != nil {
 		return nil, err
 	}
+	if err := beginOfflineFork(o, c.GetSpec()); err != nil {
+		return nil, err
+	}
 	if err := admitToRehearsal(o, c.GetSpec()); err != nil {
 		return nil, err
 	}

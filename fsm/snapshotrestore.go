@@ -111,6 +111,7 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row.AbandonedWorkspaces = current.GetAbandonedWorkspaces()
 	// So is whether a workspace waits for its data, and whether its backups have passed a test.
 	row.Restores = current.GetRestores()
+	row.Branches = current.GetBranches()
 	row.Imports = current.GetImports()
 	row.RestoreTests = current.GetRestoreTests()
 	// A weekly update must not repeat a build that has failed since.

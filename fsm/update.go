@@ -50,6 +50,7 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 	case row == nil:
 		return unchanged(), nil
 	case next == updatepb.Phase_PHASE_UNSPECIFIED:
+		branchAfterUpdate(o, row, c.GetStep())
 		settleCheckpoint(o, row, c.GetStep())
 		endUpdate(o, o.UpdateOf(o.caller.job))
 		return done(row.GetId()), nil
@@ -160,6 +161,7 @@ func abandonUpdate(o *op, u *updatepb.Update) {
 	if u.GetPhase() == updatepb.Phase_PHASE_RESTARTING {
 		returnRules(o, u)
 	}
+	branchAfterUpdate(o, u, updatepb.Step_STEP_FAIL)
 	settleCheckpoint(o, u, updatepb.Step_STEP_FAIL)
 	endUpdate(o, u)
 }

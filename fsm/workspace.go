@@ -51,6 +51,7 @@ func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, er
 	ref := &apppb.Ref{Project: project, Workspace: workspace}
 	keepSettings(o, project, workspace)
 	dropRestore(o, project, workspace)
+	dropBranches(o, project, workspace)
 	dropRestoreTest(o, project, workspace)
 	dropImport(o, project, workspace)
 	dropImageRecord(o, project, workspace)

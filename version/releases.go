@@ -54,8 +54,8 @@ func Releases() []ReleaseRow {
 			Name:       "0.6",
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
-			Node:       Span{1, 7},
-			Changes:    "No protocol has changed.",
+			Node:       Span{1, 8},
+			Changes:    "With node version 8, restores record where they have gone, and the restored copy of a workspace is offline.",
 		},
 	}, linkedReleases()...)
 }

@@ -589,6 +589,7 @@ type Settings struct {
 	Secrets          []*projectpb.GeneratedSecret `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	Hostnames        []*hostnamepb.Hostname       `protobuf:"bytes,3,rep,name=hostnames,proto3" json:"hostnames,omitempty"`
 	ProjectVariables []*projectpb.Variable        `protobuf:"bytes,4,rep,name=project_variables,json=projectVariables,proto3" json:"project_variables,omitempty"`
+	Branches         []*projectpb.Branch          `protobuf:"bytes,1000,rep,name=branches,proto3" json:"branches,omitempty"` // since node version 8
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -647,6 +648,13 @@ func (x *Settings) GetHostnames() []*hostnamepb.Hostname {
 func (x *Settings) GetProjectVariables() []*projectpb.Variable {
 	if x != nil {
 		return x.ProjectVariables
+	}
+	return nil
+}
+
+func (x *Settings) GetBranches() []*projectpb.Branch {
+	if x != nil {
+		return x.Branches
 	}
 	return nil
 }
@@ -1115,12 +1123,13 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_SUCCEEDED\x10\x01\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x02\"\x84\x02\n" +
+	"\x0eOUTCOME_FAILED\x10\x02\"\xbb\x02\n" +
 	"\bSettings\x127\n" +
 	"\tvariables\x18\x01 \x03(\v2\x19.waypoint.config.VariableR\tvariables\x12;\n" +
 	"\asecrets\x18\x02 \x03(\v2!.waypoint.project.GeneratedSecretR\asecrets\x129\n" +
 	"\thostnames\x18\x03 \x03(\v2\x1b.waypoint.hostname.HostnameR\thostnames\x12G\n" +
-	"\x11project_variables\x18\x04 \x03(\v2\x1a.waypoint.project.VariableR\x10projectVariables\"w\n" +
+	"\x11project_variables\x18\x04 \x03(\v2\x1a.waypoint.project.VariableR\x10projectVariables\x125\n" +
+	"\bbranches\x18\xe8\a \x03(\v2\x18.waypoint.project.BranchR\bbranches\"w\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x18\n" +
@@ -1195,9 +1204,10 @@ var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
 	(*projectpb.GeneratedSecret)(nil), // 16: waypoint.project.GeneratedSecret
 	(*hostnamepb.Hostname)(nil),       // 17: waypoint.hostname.Hostname
 	(*projectpb.Variable)(nil),        // 18: waypoint.project.Variable
-	(*copiespb.Options)(nil),          // 19: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 20: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 21: waypoint.backup.Store
+	(*projectpb.Branch)(nil),          // 19: waypoint.project.Branch
+	(*copiespb.Options)(nil),          // 20: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 21: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 22: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	11, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
@@ -1219,16 +1229,17 @@ var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	16, // 16: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
 	17, // 17: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
 	18, // 18: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
-	19, // 19: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	9,  // 20: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	20, // 21: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	9,  // 22: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	21, // 23: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	19, // 19: waypoint.checkpoint.Settings.branches:type_name -> waypoint.project.Branch
+	20, // 20: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	9,  // 21: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	21, // 22: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	9,  // 23: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	22, // 24: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }

@@ -55,7 +55,9 @@ type Backup struct {
 	// target is what the following restore has changed, as in PlanRequest. It is empty for the whole workspace.
 	Target string `protobuf:"bytes,15,opt,name=target,proto3" json:"target,omitempty"`
 	// gone is true if the bucket has lost objects of the backup.
-	Gone          bool `protobuf:"varint,16,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone bool `protobuf:"varint,16,opt,name=gone,proto3" json:"gone,omitempty"`
+	// restored_to is the time to which the following restore has gone. Since node version 8.
+	RestoredTo    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +202,13 @@ func (x *Backup) GetGone() bool {
 		return x.Gone
 	}
 	return false
+}
+
+func (x *Backup) GetRestoredTo() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestoredTo
+	}
+	return nil
 }
 
 // Volume is a volume in a backup.
@@ -440,7 +449,7 @@ func (x *Listing) GetBackups() []*Backup {
 }
 
 // PlanRequest has the arguments of "waypoint restore". Without id, at and before, it asks for the newest backup that
-// no restore has made.
+// no restore has made or, if the target is gone, for its last state.
 type PlanRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
@@ -462,8 +471,12 @@ type PlanRequest struct {
 	StartEmpty       bool `protobuf:"varint,11,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
 	AllowMissingApps bool `protobuf:"varint,12,opt,name=allow_missing_apps,json=allowMissingApps,proto3" json:"allow_missing_apps,omitempty"`
 	// zone_name and zone_offset are the time zone for display. The offset is in seconds east of UTC.
-	ZoneName      string `protobuf:"bytes,13,opt,name=zone_name,json=zoneName,proto3" json:"zone_name,omitempty"`
-	ZoneOffset    int32  `protobuf:"varint,14,opt,name=zone_offset,json=zoneOffset,proto3" json:"zone_offset,omitempty"`
+	ZoneName   string `protobuf:"bytes,13,opt,name=zone_name,json=zoneName,proto3" json:"zone_name,omitempty"`
+	ZoneOffset int32  `protobuf:"varint,14,opt,name=zone_offset,json=zoneOffset,proto3" json:"zone_offset,omitempty"`
+	// online lets the apps of a workspace's copy reach the outside. Servers before release 0.6 always do.
+	Online bool `protobuf:"varint,15,opt,name=online,proto3" json:"online,omitempty"`
+	// in_bucket chooses only among the backups in the bucket. It takes a point of the journal only for a workspace that is gone.
+	InBucket      bool `protobuf:"varint,16,opt,name=in_bucket,json=inBucket,proto3" json:"in_bucket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +609,20 @@ func (x *PlanRequest) GetZoneOffset() int32 {
 	return 0
 }
 
+func (x *PlanRequest) GetOnline() bool {
+	if x != nil {
+		return x.Online
+	}
+	return false
+}
+
+func (x *PlanRequest) GetInBucket() bool {
+	if x != nil {
+		return x.InBucket
+	}
+	return false
+}
+
 // Plan says what a restore would do now. Its texts are for display.
 type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -619,7 +646,16 @@ type Plan struct {
 	// point is set if the data comes from the journal. Backup then has its time, and the ID of the one with its releases.
 	Point *journalpb.Point `protobuf:"bytes,10,opt,name=point,proto3" json:"point,omitempty"`
 	// todo is set if apps stay down after the jobs. It says what the user must do then.
-	Todo          string `protobuf:"bytes,11,opt,name=todo,proto3" json:"todo,omitempty"`
+	Todo string `protobuf:"bytes,11,opt,name=todo,proto3" json:"todo,omitempty"`
+	// risk is a question to ask only if there is a terminal. The effects describe the risk.
+	Risk string `protobuf:"bytes,12,opt,name=risk,proto3" json:"risk,omitempty"`
+	// journal_limit says why the journal has no later point, and journal_error why it could not be read.
+	JournalLimit string `protobuf:"bytes,13,opt,name=journal_limit,json=journalLimit,proto3" json:"journal_limit,omitempty"`
+	JournalError string `protobuf:"bytes,14,opt,name=journal_error,json=journalError,proto3" json:"journal_error,omitempty"`
+	// exact_at is the time of the last state up to the point that is of one instant.
+	ExactAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=exact_at,json=exactAt,proto3" json:"exact_at,omitempty"`
+	// in_bucket repeats that of the request, which older servers ignore.
+	InBucket      bool `protobuf:"varint,16,opt,name=in_bucket,json=inBucket,proto3" json:"in_bucket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +767,41 @@ func (x *Plan) GetTodo() string {
 	return ""
 }
 
+func (x *Plan) GetRisk() string {
+	if x != nil {
+		return x.Risk
+	}
+	return ""
+}
+
+func (x *Plan) GetJournalLimit() string {
+	if x != nil {
+		return x.JournalLimit
+	}
+	return ""
+}
+
+func (x *Plan) GetJournalError() string {
+	if x != nil {
+		return x.JournalError
+	}
+	return ""
+}
+
+func (x *Plan) GetExactAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExactAt
+	}
+	return nil
+}
+
+func (x *Plan) GetInBucket() bool {
+	if x != nil {
+		return x.InBucket
+	}
+	return false
+}
+
 // Result is what "waypoint restore -json" prints.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -798,7 +869,7 @@ var File_api_historypb_history_proto protoreflect.FileDescriptor
 
 const file_api_historypb_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x04\n" +
+	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12/\n" +
@@ -817,7 +888,9 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x05notes\x18\r \x03(\tR\x05notes\x12\x15\n" +
 	"\x06job_id\x18\x0e \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06target\x18\x0f \x01(\tR\x06target\x12\x12\n" +
-	"\x04gone\x18\x10 \x01(\bR\x04gone\"Q\n" +
+	"\x04gone\x18\x10 \x01(\bR\x04gone\x12;\n" +
+	"\vrestored_to\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"restoredTo\"Q\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\aread_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06readAt\"\x88\x01\n" +
@@ -833,7 +906,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\aListing\x12A\n" +
 	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\x9b\x03\n" +
+	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\xd0\x03\n" +
 	"\vPlanRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x0e\n" +
@@ -851,7 +924,9 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x12allow_missing_apps\x18\f \x01(\bR\x10allowMissingApps\x12\x1b\n" +
 	"\tzone_name\x18\r \x01(\tR\bzoneName\x12\x1f\n" +
 	"\vzone_offset\x18\x0e \x01(\x05R\n" +
-	"zoneOffset\"\xf5\x02\n" +
+	"zoneOffset\x12\x16\n" +
+	"\x06online\x18\x0f \x01(\bR\x06online\x12\x1b\n" +
+	"\tin_bucket\x18\x10 \x01(\bR\binBucket\"\xa7\x04\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -864,7 +939,12 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\fforce_advice\x18\t \x01(\tR\vforceAdvice\x12-\n" +
 	"\x05point\x18\n" +
 	" \x01(\v2\x17.waypoint.journal.PointR\x05point\x12\x12\n" +
-	"\x04todo\x18\v \x01(\tR\x04todo\"a\n" +
+	"\x04todo\x18\v \x01(\tR\x04todo\x12\x12\n" +
+	"\x04risk\x18\f \x01(\tR\x04risk\x12#\n" +
+	"\rjournal_limit\x18\r \x01(\tR\fjournalLimit\x12#\n" +
+	"\rjournal_error\x18\x0e \x01(\tR\fjournalError\x125\n" +
+	"\bexact_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\aexactAt\x12\x1b\n" +
+	"\tin_bucket\x18\x10 \x01(\bR\binBucket\"a\n" +
 	"\x06Result\x12*\n" +
 	"\x04plan\x18\x01 \x01(\v2\x16.waypoint.history.PlanR\x04plan\x12\x17\n" +
 	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x12\n" +
@@ -909,25 +989,27 @@ var file_api_historypb_history_proto_depIdxs = []int32{
 	9,  // 1: waypoint.history.Backup.reason:type_name -> waypoint.backup.Reason
 	10, // 2: waypoint.history.Backup.apps:type_name -> waypoint.checkpoint.App
 	1,  // 3: waypoint.history.Backup.volumes:type_name -> waypoint.history.Volume
-	8,  // 4: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
-	0,  // 5: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
-	11, // 6: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
-	0,  // 7: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
-	8,  // 8: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
-	0,  // 9: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
-	8,  // 10: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
-	12, // 11: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
-	13, // 12: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
-	6,  // 13: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
-	2,  // 14: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
-	5,  // 15: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
-	3,  // 16: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
-	6,  // 17: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
-	16, // [16:18] is the sub-list for method output_type
-	14, // [14:16] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	8,  // 4: waypoint.history.Backup.restored_to:type_name -> google.protobuf.Timestamp
+	8,  // 5: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
+	0,  // 6: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
+	11, // 7: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
+	0,  // 8: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
+	8,  // 9: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 10: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
+	8,  // 11: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
+	12, // 12: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
+	13, // 13: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
+	8,  // 14: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
+	6,  // 15: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
+	2,  // 16: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
+	5,  // 17: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
+	3,  // 18: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
+	6,  // 19: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
+	18, // [18:20] is the sub-list for method output_type
+	16, // [16:18] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_api_historypb_history_proto_init() }

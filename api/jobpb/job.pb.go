@@ -582,7 +582,9 @@ type Spec struct {
 	// journal_until lets a job that restores or reads a volume take the journal's last point up to then, if that is newer
 	// than its backup. Without it, a restore takes no point, and a job about files takes the last one up to backup_at.
 	// If both times are equal, a restore fails without that very point. Runners before 0.5 ignore it.
-	JournalUntil  *timestamppb.Timestamp `protobuf:"bytes,922,opt,name=journal_until,json=journalUntil,proto3" json:"journal_until,omitempty"`
+	JournalUntil *timestamppb.Timestamp `protobuf:"bytes,922,opt,name=journal_until,json=journalUntil,proto3" json:"journal_until,omitempty"`
+	// offline keeps the apps of a backup's copy from reaching anything outside. Since node version 8.
+	Offline       bool `protobuf:"varint,1000,opt,name=offline,proto3" json:"offline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -951,6 +953,13 @@ func (x *Spec) GetJournalUntil() *timestamppb.Timestamp {
 		return x.JournalUntil
 	}
 	return nil
+}
+
+func (x *Spec) GetOffline() bool {
+	if x != nil {
+		return x.Offline
+	}
+	return false
 }
 
 // BackupWork says more about the backup of a workspace. Since node version 7.
@@ -3044,7 +3053,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf4\x10\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -3105,7 +3114,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\tmax_start\x18\x98\a \x01(\v2\x19.google.protobuf.DurationR\bmaxStart\x12 \n" +
 	"\vskip_checks\x18\x99\a \x01(\bR\n" +
 	"skipChecks\x12@\n" +
-	"\rjournal_until\x18\x9a\a \x01(\v2\x1a.google.protobuf.TimestampR\fjournalUntil\x1a<\n" +
+	"\rjournal_until\x18\x9a\a \x01(\v2\x1a.google.protobuf.TimestampR\fjournalUntil\x12\x19\n" +
+	"\aoffline\x18\xe8\a \x01(\bR\aoffline\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +

@@ -40,7 +40,11 @@ type Entry struct {
 	Volumes   []*Volume   `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Databases []*Position `protobuf:"bytes,5,rep,name=databases,proto3" json:"databases,omitempty"`
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
-	Inexact       []string `protobuf:"bytes,6,rep,name=inexact,proto3" json:"inexact,omitempty"`
+	Inexact []string `protobuf:"bytes,6,rep,name=inexact,proto3" json:"inexact,omitempty"`
+	// gap says for display why no entry was written from gap_since until this one, although data may have changed. Without a
+	// gap, the workspace was idle. Release 0.5 has noted no gaps.
+	Gap           string                 `protobuf:"bytes,7,opt,name=gap,proto3" json:"gap,omitempty"`
+	GapSince      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=gap_since,json=gapSince,proto3" json:"gap_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +117,20 @@ func (x *Entry) GetDatabases() []*Position {
 func (x *Entry) GetInexact() []string {
 	if x != nil {
 		return x.Inexact
+	}
+	return nil
+}
+
+func (x *Entry) GetGap() string {
+	if x != nil {
+		return x.Gap
+	}
+	return ""
+}
+
+func (x *Entry) GetGapSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.GapSince
 	}
 	return nil
 }
@@ -632,14 +650,16 @@ var File_api_journalpb_journal_proto protoreflect.FileDescriptor
 
 const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc9\x02\n" +
+	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05chain\x18\x02 \x01(\x04R\x05chain\x12J\n" +
 	"\vdeployments\x18\x03 \x03(\v2(.waypoint.journal.Entry.DeploymentsEntryR\vdeployments\x122\n" +
 	"\avolumes\x18\x04 \x03(\v2\x18.waypoint.journal.VolumeR\avolumes\x128\n" +
 	"\tdatabases\x18\x05 \x03(\v2\x1a.waypoint.journal.PositionR\tdatabases\x12\x18\n" +
-	"\ainexact\x18\x06 \x03(\tR\ainexact\x1a>\n" +
+	"\ainexact\x18\x06 \x03(\tR\ainexact\x12\x17\n" +
+	"\x03gap\x18\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x127\n" +
+	"\tgap_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bgapSince\x1a>\n" +
 	"\x10DeploymentsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x01\n" +
@@ -707,27 +727,28 @@ var file_api_journalpb_journal_proto_goTypes = []any{
 	(*Uploads)(nil),               // 6: waypoint.journal.Uploads
 	(*Progress)(nil),              // 7: waypoint.journal.Progress
 	nil,                           // 8: waypoint.journal.Entry.DeploymentsEntry
-	(*copiespb.Round)(nil),        // 9: waypoint.copies.Round
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*copiespb.Round)(nil),        // 10: waypoint.copies.Round
 }
 var file_api_journalpb_journal_proto_depIdxs = []int32{
 	8,  // 0: waypoint.journal.Entry.deployments:type_name -> waypoint.journal.Entry.DeploymentsEntry
 	1,  // 1: waypoint.journal.Entry.volumes:type_name -> waypoint.journal.Volume
 	2,  // 2: waypoint.journal.Entry.databases:type_name -> waypoint.journal.Position
-	9,  // 3: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
-	9,  // 4: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
-	10, // 5: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
-	10, // 6: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
-	2,  // 7: waypoint.journal.Point.databases:type_name -> waypoint.journal.Position
-	10, // 8: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
-	10, // 9: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
-	10, // 10: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
-	10, // 11: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	9,  // 3: waypoint.journal.Entry.gap_since:type_name -> google.protobuf.Timestamp
+	10, // 4: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
+	10, // 5: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
+	9,  // 6: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
+	9,  // 7: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
+	2,  // 8: waypoint.journal.Point.databases:type_name -> waypoint.journal.Position
+	9,  // 9: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
+	9,  // 10: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
+	9,  // 11: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
+	9,  // 12: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_journalpb_journal_proto_init() }

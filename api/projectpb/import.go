@@ -11,4 +11,6 @@ func (x *Project) Import(workspace string) *Import {
 }
 
 // IsImportTrial reports whether the fork is the trial of an import. It is offline like a test, but has URLs and stays.
-func (x *Fork) IsImportTrial() bool { return x.GetInternalNetworks() && !x.GetIsTest() }
+func (x *Fork) IsImportTrial() bool {
+	return x.GetInternalNetworks() && !x.GetIsTest() && !x.GetOffline()
+}

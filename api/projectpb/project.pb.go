@@ -87,7 +87,7 @@ func (x Restore_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Restore_Phase.Descriptor instead.
 func (Restore_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Project is a named set of apps.
@@ -115,6 +115,7 @@ type Project struct {
 	RestoreTests        []*RestoreTest          `protobuf:"bytes,650,rep,name=restore_tests,json=restoreTests,proto3" json:"restore_tests,omitempty"`                      // only in the state; since node version 6
 	ImageRecords        []*outdatedpb.Workspace `protobuf:"bytes,750,rep,name=image_records,json=imageRecords,proto3" json:"image_records,omitempty"`                      // only in the state; since node version 6
 	Imports             []*Import               `protobuf:"bytes,860,rep,name=imports,proto3" json:"imports,omitempty"`                                                    // only in the state; since node version 6
+	Branches            []*Branch               `protobuf:"bytes,1000,rep,name=branches,proto3" json:"branches,omitempty"`                                                 // oldest first; only in the state; since node version 8
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -296,6 +297,107 @@ func (x *Project) GetImports() []*Import {
 	return nil
 }
 
+func (x *Project) GetBranches() []*Branch {
+	if x != nil {
+		return x.Branches
+	}
+	return nil
+}
+
+// Branch says that some volumes and databases of a workspace have gone back to an earlier state.
+type Branch struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	JobId     string                 `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// source_at is the time of that state. If it was a backup, source_id is the ID that users see.
+	SourceAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=source_at,json=sourceAt,proto3" json:"source_at,omitempty"`
+	SourceId      string                 `protobuf:"bytes,5,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	Volumes       []string               `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Databases     []string               `protobuf:"bytes,7,rep,name=databases,proto3" json:"databases,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Branch) Reset() {
+	*x = Branch{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Branch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Branch) ProtoMessage() {}
+
+func (x *Branch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Branch.ProtoReflect.Descriptor instead.
+func (*Branch) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Branch) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Branch) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *Branch) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Branch) GetSourceAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SourceAt
+	}
+	return nil
+}
+
+func (x *Branch) GetSourceId() string {
+	if x != nil {
+		return x.SourceId
+	}
+	return ""
+}
+
+func (x *Branch) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Branch) GetDatabases() []string {
+	if x != nil {
+		return x.Databases
+	}
+	return nil
+}
+
 // Import records that a workspace gets its data from a site on another host.
 type Import struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -308,7 +410,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -320,7 +422,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -333,7 +435,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Import) GetWorkspace() string {
@@ -384,7 +486,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +498,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +511,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Restore) GetWorkspace() string {
@@ -509,7 +611,7 @@ type RestoreTest struct {
 
 func (x *RestoreTest) Reset() {
 	*x = RestoreTest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +623,7 @@ func (x *RestoreTest) String() string {
 func (*RestoreTest) ProtoMessage() {}
 
 func (x *RestoreTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +636,7 @@ func (x *RestoreTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreTest.ProtoReflect.Descriptor instead.
 func (*RestoreTest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RestoreTest) GetWorkspace() string {
@@ -576,7 +678,7 @@ type AbandonedWorkspace struct {
 
 func (x *AbandonedWorkspace) Reset() {
 	*x = AbandonedWorkspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +690,7 @@ func (x *AbandonedWorkspace) String() string {
 func (*AbandonedWorkspace) ProtoMessage() {}
 
 func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +703,7 @@ func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedWorkspace.ProtoReflect.Descriptor instead.
 func (*AbandonedWorkspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AbandonedWorkspace) GetName() string {
@@ -632,7 +734,7 @@ type StoredFiles struct {
 
 func (x *StoredFiles) Reset() {
 	*x = StoredFiles{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +746,7 @@ func (x *StoredFiles) String() string {
 func (*StoredFiles) ProtoMessage() {}
 
 func (x *StoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +759,7 @@ func (x *StoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
 func (*StoredFiles) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StoredFiles) GetNames() []string {
@@ -705,7 +807,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +819,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +832,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -755,7 +857,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +869,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +882,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -816,7 +918,7 @@ type LimitedAllowance struct {
 
 func (x *LimitedAllowance) Reset() {
 	*x = LimitedAllowance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +930,7 @@ func (x *LimitedAllowance) String() string {
 func (*LimitedAllowance) ProtoMessage() {}
 
 func (x *LimitedAllowance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +943,7 @@ func (x *LimitedAllowance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitedAllowance.ProtoReflect.Descriptor instead.
 func (*LimitedAllowance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LimitedAllowance) GetName() string {
@@ -871,7 +973,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +985,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +998,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Variable) GetName() string {
@@ -943,7 +1045,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1057,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1070,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *App) GetName() string {
@@ -1027,7 +1129,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1141,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1154,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Predecessor) GetName() string {
@@ -1143,7 +1245,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1257,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1270,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -1196,7 +1298,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1310,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1323,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -1255,7 +1357,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1369,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1382,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -1346,7 +1448,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1358,7 +1460,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1371,7 +1473,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -1423,7 +1525,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1537,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1550,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1499,7 +1601,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1613,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1626,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Workspace) GetName() string {
@@ -1569,14 +1671,15 @@ type Fork struct {
 	Withheld         []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`                                          // sorted names of the source's configuration variables that lead to outside databases
 	IsTest           bool                   `protobuf:"varint,650,opt,name=is_test,json=isTest,proto3" json:"is_test,omitempty"`                               // it tests a backup or an update: its apps are offline, and the leader removes it; since node version 6
 	IsRehearsal      bool                   `protobuf:"varint,760,opt,name=is_rehearsal,json=isRehearsal,proto3" json:"is_rehearsal,omitempty"`                // with is_test: it tests an update
-	InternalNetworks bool                   `protobuf:"varint,761,opt,name=internal_networks,json=internalNetworks,proto3" json:"internal_networks,omitempty"` // for a rehearsal, or the trial of an import: Docker's internal networks keep it offline, so it needs no firewall
+	InternalNetworks bool                   `protobuf:"varint,761,opt,name=internal_networks,json=internalNetworks,proto3" json:"internal_networks,omitempty"` // Docker's internal networks keep it offline, so it needs no firewall
+	Offline          bool                   `protobuf:"varint,1000,opt,name=offline,proto3" json:"offline,omitempty"`                                          // it is a restored copy whose apps reach nothing outside; since node version 8
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1691,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1704,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Fork) GetProject() string {
@@ -1688,6 +1791,13 @@ func (x *Fork) GetInternalNetworks() bool {
 	return false
 }
 
+func (x *Fork) GetOffline() bool {
+	if x != nil {
+		return x.Offline
+	}
+	return false
+}
+
 type ApplyProjectRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1716,7 +1826,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1838,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1851,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1853,7 +1963,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +1975,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +1988,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1911,7 +2021,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2033,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2046,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1956,7 +2066,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2078,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2091,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -2008,7 +2118,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2130,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2143,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -2060,7 +2170,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2182,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2195,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -2112,7 +2222,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2234,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2247,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -2163,7 +2273,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2285,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2298,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -2207,7 +2317,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2329,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2342,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -2256,7 +2366,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2378,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2391,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -2330,7 +2440,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2452,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2465,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -2382,7 +2492,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2504,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2517,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -2432,7 +2542,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2554,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2567,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 type ListWorkspacesRequest struct {
@@ -2471,7 +2581,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2593,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2606,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2530,7 +2640,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2652,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2665,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2583,7 +2693,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2705,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2718,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2643,7 +2753,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2765,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2778,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2703,7 +2813,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2825,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2838,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2760,7 +2870,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2882,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2895,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2803,7 +2913,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2925,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2938,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2881,7 +2991,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[39]
+	mi := &file_api_projectpb_project_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3003,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[39]
+	mi := &file_api_projectpb_project_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,14 +3016,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{39}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{40}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa9\t\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\t\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2939,7 +3049,17 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\x12C\n" +
 	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\x12B\n" +
 	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\x123\n" +
-	"\aimports\x18\xdc\x06 \x03(\v2\x18.waypoint.project.ImportR\aimports\"Z\n" +
+	"\aimports\x18\xdc\x06 \x03(\v2\x18.waypoint.project.ImportR\aimports\x125\n" +
+	"\bbranches\x18\xe8\a \x03(\v2\x18.waypoint.project.BranchR\bbranches\"\x86\x02\n" +
+	"\x06Branch\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x129\n" +
+	"\n" +
+	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x127\n" +
+	"\tsource_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bsourceAt\x12\x1b\n" +
+	"\tsource_id\x18\x05 \x01(\tR\bsourceId\x12\x18\n" +
+	"\avolumes\x18\x06 \x03(\tR\avolumes\x12\x1c\n" +
+	"\tdatabases\x18\a \x03(\tR\tdatabases\"Z\n" +
 	"\x06Import\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1a\n" +
@@ -3064,7 +3184,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
 	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12-\n" +
-	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\x92\x03\n" +
+	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xad\x03\n" +
 	"\x04Fork\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -3078,7 +3198,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\bwithheld\x18\xed\x04 \x03(\tR\bwithheld\x12\x18\n" +
 	"\ais_test\x18\x8a\x05 \x01(\bR\x06isTest\x12\"\n" +
 	"\fis_rehearsal\x18\xf8\x05 \x01(\bR\visRehearsal\x12,\n" +
-	"\x11internal_networks\x18\xf9\x05 \x01(\bR\x10internalNetworks\"\xe9\x06\n" +
+	"\x11internal_networks\x18\xf9\x05 \x01(\bR\x10internalNetworks\x12\x19\n" +
+	"\aoffline\x18\xe8\a \x01(\bR\aoffline\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -3217,155 +3338,159 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 }
 
 var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
 	(*Project)(nil),                 // 1: waypoint.project.Project
-	(*Import)(nil),                  // 2: waypoint.project.Import
-	(*Restore)(nil),                 // 3: waypoint.project.Restore
-	(*RestoreTest)(nil),             // 4: waypoint.project.RestoreTest
-	(*AbandonedWorkspace)(nil),      // 5: waypoint.project.AbandonedWorkspace
-	(*StoredFiles)(nil),             // 6: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 7: waypoint.project.Files
-	(*Allowances)(nil),              // 8: waypoint.project.Allowances
-	(*LimitedAllowance)(nil),        // 9: waypoint.project.LimitedAllowance
-	(*Variable)(nil),                // 10: waypoint.project.Variable
-	(*App)(nil),                     // 11: waypoint.project.App
-	(*Predecessor)(nil),             // 12: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 13: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 14: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 15: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 16: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 17: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 18: waypoint.project.Workspace
-	(*Fork)(nil),                    // 19: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 20: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 21: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 22: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 23: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 24: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 25: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 26: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 27: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 28: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 29: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 30: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 31: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 32: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 33: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 34: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 35: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 36: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 37: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 38: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 39: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 40: waypoint.project.ChangeSecretsResponse
-	nil,                             // 41: waypoint.project.Files.TextsEntry
-	nil,                             // 42: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 43: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 44: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 45: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 46: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 47: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 48: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 49: waypoint.preview.Comparison
-	(*outdatedpb.Workspace)(nil),    // 50: waypoint.outdated.Workspace
-	(*journalpb.Point)(nil),         // 51: waypoint.journal.Point
-	(*backuppb.Failure)(nil),        // 52: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 53: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 54: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 55: waypoint.deployment.Deployment
+	(*Branch)(nil),                  // 2: waypoint.project.Branch
+	(*Import)(nil),                  // 3: waypoint.project.Import
+	(*Restore)(nil),                 // 4: waypoint.project.Restore
+	(*RestoreTest)(nil),             // 5: waypoint.project.RestoreTest
+	(*AbandonedWorkspace)(nil),      // 6: waypoint.project.AbandonedWorkspace
+	(*StoredFiles)(nil),             // 7: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 8: waypoint.project.Files
+	(*Allowances)(nil),              // 9: waypoint.project.Allowances
+	(*LimitedAllowance)(nil),        // 10: waypoint.project.LimitedAllowance
+	(*Variable)(nil),                // 11: waypoint.project.Variable
+	(*App)(nil),                     // 12: waypoint.project.App
+	(*Predecessor)(nil),             // 13: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 14: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 15: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 16: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 17: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 18: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 19: waypoint.project.Workspace
+	(*Fork)(nil),                    // 20: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 21: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 22: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 23: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 24: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 25: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 26: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 27: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 28: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 29: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 30: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 31: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 32: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 33: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 34: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 35: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 36: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 37: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 38: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 39: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 40: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 41: waypoint.project.ChangeSecretsResponse
+	nil,                             // 42: waypoint.project.Files.TextsEntry
+	nil,                             // 43: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 44: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 45: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 46: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 47: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 48: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 49: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 50: waypoint.preview.Comparison
+	(*outdatedpb.Workspace)(nil),    // 51: waypoint.outdated.Workspace
+	(*journalpb.Point)(nil),         // 52: waypoint.journal.Point
+	(*backuppb.Failure)(nil),        // 53: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 54: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 55: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 56: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	44, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	44, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	11, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	10, // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	10, // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	45, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	46, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	47, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	46, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
-	8,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	6,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	48, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	49, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	5,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
-	3,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
-	4,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
-	50, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
-	2,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
-	0,  // 18: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	51, // 19: waypoint.project.Restore.point:type_name -> waypoint.journal.Point
-	44, // 20: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	52, // 21: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	44, // 22: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 23: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	9,  // 24: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
-	44, // 25: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	44, // 26: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	53, // 27: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	44, // 28: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	44, // 29: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	54, // 30: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	13, // 31: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	13, // 32: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	14, // 33: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	46, // 34: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	16, // 35: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	44, // 36: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	44, // 37: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	19, // 38: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	44, // 39: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	44, // 40: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	42, // 41: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	43, // 42: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	45, // 43: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	7,  // 44: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 45: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	12, // 46: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 47: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	12, // 48: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	7,  // 49: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 50: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 51: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	12, // 52: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	9,  // 53: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
-	9,  // 54: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
-	1,  // 55: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	55, // 56: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	18, // 57: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	15, // 58: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	17, // 59: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	20, // 60: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	22, // 61: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	22, // 62: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	25, // 63: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	27, // 64: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	31, // 65: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	29, // 66: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	33, // 67: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	35, // 68: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	35, // 69: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	37, // 70: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	39, // 71: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	21, // 72: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	23, // 73: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	24, // 74: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	26, // 75: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	28, // 76: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	32, // 77: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	30, // 78: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	34, // 79: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	36, // 80: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	36, // 81: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	38, // 82: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	40, // 83: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	72, // [72:84] is the sub-list for method output_type
-	60, // [60:72] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	45, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	45, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	12, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	11, // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	11, // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	46, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	47, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	48, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	47, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	9,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	7,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	49, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	50, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	6,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	4,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
+	5,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
+	51, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
+	3,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
+	2,  // 18: waypoint.project.Project.branches:type_name -> waypoint.project.Branch
+	45, // 19: waypoint.project.Branch.created_at:type_name -> google.protobuf.Timestamp
+	45, // 20: waypoint.project.Branch.source_at:type_name -> google.protobuf.Timestamp
+	0,  // 21: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	52, // 22: waypoint.project.Restore.point:type_name -> waypoint.journal.Point
+	45, // 23: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	53, // 24: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	45, // 25: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	42, // 26: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	10, // 27: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
+	45, // 28: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	45, // 29: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	54, // 30: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	45, // 31: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	45, // 32: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	55, // 33: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	14, // 34: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	14, // 35: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	15, // 36: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	47, // 37: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	17, // 38: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	45, // 39: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	45, // 40: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	20, // 41: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	45, // 42: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	45, // 43: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	43, // 44: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	44, // 45: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	46, // 46: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	8,  // 47: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 48: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	13, // 49: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 50: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	13, // 51: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	8,  // 52: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 53: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 54: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	13, // 55: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	10, // 56: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
+	10, // 57: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
+	1,  // 58: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	56, // 59: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	19, // 60: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	16, // 61: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	18, // 62: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	21, // 63: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	23, // 64: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	23, // 65: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	26, // 66: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	28, // 67: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	32, // 68: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	30, // 69: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	34, // 70: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	36, // 71: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	36, // 72: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	38, // 73: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	40, // 74: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	22, // 75: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	24, // 76: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	25, // 77: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	27, // 78: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	29, // 79: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	33, // 80: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	31, // 81: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	35, // 82: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	37, // 83: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	37, // 84: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	39, // 85: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	41, // 86: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	75, // [75:87] is the sub-list for method output_type
+	63, // [63:75] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -3373,14 +3498,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[19].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,3 +49,13 @@ func (x *Restore) Advice(project string) string {
 	}
 	return fmt.Sprintf(`workspace %s is not completely restored: go on with "%s"`, x.GetWorkspace(), command)
 }
+
+// BranchesOf returns the branches of a workspace, oldest first.
+func (x *Project) BranchesOf(workspace string) (list []*Branch) {
+	for _, b := range x.GetBranches() {
+		if b.GetWorkspace() == workspace {
+			list = append(list, b)
+		}
+	}
+	return list
+}

@@ -125,6 +125,24 @@ func (tx *Tx) OwnCheckpoints(project, workspace string) (list []*checkpointpb.Ch
 	return list
 }
 
+// CheckpointsAround is like OwnCheckpoints, for the workspace that has made the last backup up to a time. That workspace
+// may have been destroyed since.
+func CheckpointsAround(tx *Tx, ref WorkspaceRef, at time.Time) (list []*checkpointpb.Checkpoint) {
+	for _, c := range tx.Checkpoints(ref.Project, ref.Workspace) {
+		if c.GetSavedAt() == nil {
+			continue
+		}
+		if n := len(list); n > 0 && (list[n-1].GetSettings() != nil || list[n-1].GetProjectGeneration() != c.GetProjectGeneration()) {
+			if c.GetTakenAt().AsTime().After(at) {
+				break
+			}
+			list = nil
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
 // backupsBegan returns since when the cluster writes to its folder in the bucket.
 func (tx *Tx) backupsBegan() *timestamppb.Timestamp {
 	return cmp.Or(tx.Bucket().GetRestore().GetEndedAt(), tx.Bucket().GetCreatedAt())
@@ -146,8 +164,8 @@ func (tx *Tx) creationOfData(draft *checkpointpb.Checkpoint) (times []time.Time)
 	return times
 }
 
-// hasUnsaved reports whether a draft has releases or data that the cluster's folder lacks. New volumes come with
-// releases.
+// hasUnsaved reports whether a draft has other releases or parts than the cluster's folder. New volumes come with
+// releases. A part that was removed counts too, because no point of the journal fits a backup that has it.
 func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 	isNewRelease := func(app *checkpointpb.App) bool {
 		return !slices.ContainsFunc(saved.GetApps(), func(old *checkpointpb.App) bool { return proto.Equal(old, app) })
@@ -162,7 +180,15 @@ func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 	isNoLongerLeftOut := func(v *checkpointpb.Volume) bool {
 		return v.GetRepository() == nil && !tx.Project(draft.GetProject()).LeavesOut(draft.GetWorkspace(), v.GetName())
 	}
-	return saved.GetFolder() != tx.Bucket().GetFolder() ||
+	isRemovedVolume := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" && draft.Volume(v.GetName()) == nil }
+	isRemovedDatabase := func(db *checkpointpb.Database) bool {
+		return db.GetRepository() != nil && !db.GetRecord().IsFormer() && draft.Database(db.GetName()) == nil
+	}
+	hasLostPart := len(saved.GetApps()) > len(draft.GetApps()) ||
+		slices.ContainsFunc(saved.GetVolumes(), isRemovedVolume) ||
+		slices.ContainsFunc(saved.GetDatabases(), isRemovedDatabase)
+	return (hasLostPart && len(draft.GetApps()) > 0 && HasJournal(tx, WorkspaceOf(draft))) ||
+		saved.GetFolder() != tx.Bucket().GetFolder() ||
 		slices.ContainsFunc(draft.GetApps(), isNewRelease) ||
 		slices.ContainsFunc(draft.GetDatabases(), isNewDatabase) ||
 		slices.ContainsFunc(saved.GetVolumes(), isNoLongerLeftOut)

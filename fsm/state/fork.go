@@ -23,7 +23,7 @@ func (tx *Tx) Fork(project, workspace string) *projectpb.Fork {
 // Purpose says what a fork is for.
 type Purpose int
 
-// The apps of all but the first kind are offline.
+// The apps of all but the first kind are always offline.
 const (
 	ForUsers       Purpose = iota // an ordinary fork, a preview, or no fork at all
 	ForBackupTest                 // It tests a backup, and the leader removes it.

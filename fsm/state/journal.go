@@ -13,6 +13,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/journalpb"
 	"waypoint/internal/amount"
@@ -82,9 +83,36 @@ func JournalPause(tx *Tx, ref WorkspaceRef) string {
 			return "job " + job.GetId() + " replaces the files of volume " + job.GetSpec().GetVolume()
 		case job.GetSpec().Deploys() && mayReturnFiles(tx, job):
 			return "job " + job.GetId() + " starts a new version, and returns its files if that fails"
+		case slices.ContainsFunc(unreleased(tx, job), func(d *deploymentpb.Deployment) bool { return stopsOldVersion(tx, d) }):
+			return "job " + job.GetId() + " starts a new version, whose files may not fit the old one"
 		}
 	}
 	return ""
+}
+
+// IsBeingDeployed reports whether a new version may be changing the data of a workspace before its release.
+func IsBeingDeployed(tx *Tx, ref WorkspaceRef) bool {
+	return slices.ContainsFunc(tx.UnfinishedJobs(ref.Project, ref.Workspace), func(job *jobpb.Job) bool {
+		return len(unreleased(tx, job)) > 0
+	})
+}
+
+// unreleased returns the deployments of a running job that are to replace a version which still counts as serving.
+func unreleased(tx *Tx, job *jobpb.Job) []*deploymentpb.Deployment {
+	made := tx.DeploymentsOf(&deploymentpb.Fence{JobId: job.GetId(), Attempt: job.GetAttempt()})
+	return slices.DeleteFunc(made, func(d *deploymentpb.Deployment) bool {
+		serving := tx.ServingDeployment(d.GetApp())
+		isGone := d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED
+		return d.GetDatabase() || isGone || serving == nil || serving.GetId() == d.GetId()
+	})
+}
+
+// stopsOldVersion reports whether a deployment mounts a volume that only one version at a time may use.
+func stopsOldVersion(tx *Tx, d *deploymentpb.Deployment) bool {
+	return slices.ContainsFunc(d.GetStorage().GetVolumes(), func(v *deploymentpb.Volume) bool {
+		copies := tx.Copies(v.GetId())
+		return copies != nil && !copies.GetOptions().GetShared()
+	})
 }
 
 // mayReturnFiles reports whether a job has a deployment with a way back. That stays open after a failure.

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/access"
 )
 
 // This file says which apps must reach nothing outside, and whether the machines see to that.
@@ -15,8 +17,10 @@ import (
 // IsOffline reports whether the apps of a workspace must reach nothing outside. They are restored copies with the
 // secrets of apps that still run.
 func (tx *Tx) IsOffline(project, workspace string) bool {
-	return tx.Bucket().Trial() || PurposeOf(tx.Fork(project, workspace)) != ForUsers
+	return tx.Bucket().Trial() || isOffline(tx.Fork(project, workspace))
 }
+
+func isOffline(fork *projectpb.Fork) bool { return PurposeOf(fork) != ForUsers || fork.GetOffline() }
 
 // HasOffline reports whether the machines' firewalls must keep any workspace offline.
 func (tx *Tx) HasOffline() bool {
@@ -24,7 +28,7 @@ func (tx *Tx) HasOffline() bool {
 }
 
 func needsFirewall(fork *projectpb.Fork) bool {
-	return PurposeOf(fork) != ForUsers && !fork.GetInternalNetworks()
+	return isOffline(fork) && !fork.GetInternalNetworks()
 }
 
 // OfflineObstacle says why some Docker engine of the cluster cannot keep containers offline, or returns "".
@@ -63,9 +67,36 @@ func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 // AwaitsOfflineRules reports whether a runner must leave a job in the queue for now. If the rules will never come,
 // the job runs, and fails with the reason.
 func (tx *Tx) AwaitsOfflineRules(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	restores := spec.RestoresWorkspace() && tx.IsOffline(spec.GetProject(), spec.GetWorkspace())
-	rehearses := spec.BeginsRehearsal() && needsFirewall(tx.Fork(spec.GetProject(), spec.GetWorkspace()))
-	return (restores || rehearses) && tx.OfflineObstacle() == "" && tx.OfflineStartObstacle(runner) != ""
+	isBehindFirewall := needsFirewall(tx.Fork(spec.GetProject(), spec.GetWorkspace()))
+	restores := spec.RestoresWorkspace() && (isBehindFirewall || tx.Bucket().Trial())
+	forks := (spec.BeginsRehearsal() || spec.GetOffline()) && isBehindFirewall
+	return (restores || forks) && tx.OfflineObstacle() == "" && tx.OfflineStartObstacle(runner) != ""
+}
+
+// CopyNeedsFirewall reports whether Docker's internal networks cannot keep the copy of a checkpoint offline. Apps can reach
+// the servers through relays, and the members of databases cannot.
+func CopyNeedsFirewall(c *checkpointpb.Checkpoint) bool { return len(c.GetDatabases()) > 0 }
+
+// OfflineCopyObstacle says why the copy of a checkpoint cannot be kept offline, or returns "". The runner is nil if any may
+// make the copy.
+func OfflineCopyObstacle(tx *Tx, c *checkpointpb.Checkpoint, runner *runnerpb.Runner) string {
+	tx = tx.For(access.Everything())
+	switch {
+	case tx.Meta().NodeVersion < 8:
+		return "that needs release 0.6 on all servers"
+	case !CopyNeedsFirewall(c):
+		return ""
+	case tx.OfflineObstacle() != "":
+		return "it has a database block, and " + tx.OfflineObstacle()
+	case runner != nil && tx.Machine(runner.GetHost()) == nil:
+		return runner.GetHost() + " is no machine of the cluster: add -remote"
+	}
+	for _, m := range tx.Machines() {
+		if m.GetDownSince() != nil {
+			return "machine " + m.GetName() + " is down, and cannot get the firewall rules for that"
+		}
+	}
+	return ""
 }
 
 func lacksOfflineRules(host string) string {

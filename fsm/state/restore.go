@@ -186,3 +186,15 @@ func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {
 	}
 	return !slices.ContainsFunc(c.GetVolumes(), lacksFiles) && !slices.ContainsFunc(c.GetDatabases(), lacksRows)
 }
+
+// HasOnlyLostDatabases reports whether a checkpoint is the last one of databases that no longer exist, and has no files
+// that their rows must match. All of their archives is then the best that is left.
+func HasOnlyLostDatabases(tx *Tx, c *checkpointpb.Checkpoint) bool {
+	exists := func(db *checkpointpb.Database) bool { return tx.Database(db.GetRecord().GetId()) != nil }
+	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
+	all := tx.Checkpoints(c.GetProject(), c.GetWorkspace())
+	isWhole := func(later *checkpointpb.Checkpoint) bool { return later.GetSavedAt() != nil && !later.GetPartial() }
+	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole)
+	return isLast && len(c.GetDatabases()) > 0 &&
+		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
+}

@@ -89,6 +89,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	project.Restores = nil
 	project.RestoreTests = nil
 	project.Imports = nil
+	project.Branches = nil
 	project.ImageRecords = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil

@@ -1,0 +1,164 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/updatepb"
+	"waypoint/fsm/state"
+)
+
+// This file records where restores have gone, so that no later restore brings back what they have discarded.
+
+// keptBranches is how many branches a workspace remembers. The oldest ones go first, and concern only the oldest backups.
+const keptBranches = 100
+
+func addBranch(o *op, project string, b *projectpb.Branch) {
+	if !o.active(nodeVersion8) || o.IsDisposable(project, b.GetWorkspace()) {
+		return
+	}
+	b.CreatedAt = o.now
+	row := proto.CloneOf(o.Project(project))
+	if own := row.BranchesOf(b.GetWorkspace()); len(own) >= keptBranches {
+		row.Branches = slices.DeleteFunc(row.Branches, func(old *projectpb.Branch) bool { return old == own[0] })
+	}
+	row.Branches = append(row.Branches, b)
+	state.Put(o.WriteTx, row)
+}
+
+// dropBranches is called when a workspace is destroyed. Its last backup keeps them: see keepSettings.
+func dropBranches(o *op, project, workspace string) {
+	if len(o.Project(project).BranchesOf(workspace)) == 0 {
+		return
+	}
+	row := proto.CloneOf(o.Project(project))
+	row.Branches = slices.DeleteFunc(row.Branches, func(b *projectpb.Branch) bool { return b.GetWorkspace() == workspace })
+	state.Put(o.WriteTx, row)
+}
+
+// branchTo returns the branch on which the data of a checkpoint serves again.
+func branchTo(c *checkpointpb.Checkpoint, workspace, jobID string) *projectpb.Branch {
+	b := &projectpb.Branch{
+		Workspace: workspace,
+		JobId:     jobID,
+		SourceId:  cmp.Or(c.GetOriginal().GetId(), c.GetId()),
+		SourceAt:  c.GetTakenAt(),
+	}
+	isSaved := c.GetSavedAt() != nil
+	for _, v := range c.GetVolumes() {
+		if v.GetBackupId() != "" || (!isSaved && v.GetId() != "") {
+			b.Volumes = append(b.Volumes, v.GetName())
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		isFromArchive := !isSaved && c.GetKept() == nil
+		if db.GetRepository() != nil || (!isSaved && db.GetLsn() != "") || isFromArchive {
+			b.Databases = append(b.Databases, db.GetName())
+		}
+	}
+	return b
+}
+
+// branchAfterUpdate is called with the last step of an atomic update. A restore that has failed counts too if its data may
+// have stayed: its revert was abandoned, or it was forced although it could not save a part.
+func branchAfterUpdate(o *op, u *updatepb.Update, last updatepb.Step) {
+	present := o.Checkpoint(u.GetCheckpointId())
+	lacksVolume := slices.ContainsFunc(present.GetVolumes(), func(v *checkpointpb.Volume) bool { return v.GetFailure() != "" })
+	lacksDatabase := slices.ContainsFunc(present.GetDatabases(), func(db *checkpointpb.Database) bool { return db.GetFailure() != "" })
+	isAbandoned := last == updatepb.Step_STEP_FAIL && present != nil
+	if last == updatepb.Step_STEP_COMMIT || isAbandoned || lacksVolume || lacksDatabase {
+		branchInPlace(o, o.Job(u.GetId()))
+	}
+}
+
+// branchInPlace is called when a job that restores in place, or rolls data back, can no longer be reverted.
+func branchInPlace(o *op, job *jobpb.Job) {
+	spec := job.GetSpec()
+	if !spec.RollsBackData() {
+		return
+	}
+	c := state.RestoreSource(o.Tx, spec)
+	if c == nil {
+		return
+	}
+	b := branchTo(c, spec.GetWorkspace(), job.GetId())
+	if spec.GetCheckpoint().GetPoint() != nil {
+		b.SourceId = ""
+	}
+	work := spec.GetCheckpoint().GetRestore()
+	if source := o.Database(work.GetSourceId()); source != nil {
+		b.SourceAt = timeInArchive(o, source, work)
+	}
+	if work.GetVolume() == "" && work.GetDatabase() == "" {
+		for _, v := range o.CopiesOfWorkspace(spec.GetProject(), spec.GetWorkspace()) {
+			if c.Volume(v.GetName()) == nil && v.InitialSnapshot() != nil { // It has returned to before its first use.
+				b.Volumes = append(b.Volumes, v.GetName())
+			}
+		}
+	}
+	addBranch(o, spec.GetProject(), b)
+}
+
+// timeInArchive returns the time in the history for which a time in the archive of a database stands. A restored database
+// is in its place a moment before its restore is committed, and such a time already lies on that restore's branch.
+func timeInArchive(o *op, source *databasepb.Database, work *jobpb.RestoreWork) *timestamppb.Timestamp {
+	for _, b := range o.Project(source.GetApp().GetProject()).BranchesOf(source.GetApp().GetWorkspace()) {
+		committed := b.GetCreatedAt().AsTime()
+		hasMadeIt := b.GetJobId() != "" && strings.HasPrefix(source.GetSpec().GetOrigin().GetRestoreId(), b.GetJobId())
+		if hasMadeIt && !committed.Before(work.GetAt().AsTime()) {
+			return timestamppb.New(committed.Add(time.Nanosecond))
+		}
+	}
+	return work.GetAt()
+}
+
+// branchInSteps is called when the restore of a workspace has brought back all data.
+func branchInSteps(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
+	b := branchTo(c, r.GetWorkspace(), r.GetId())
+	if point := r.GetPoint(); point != nil {
+		b.SourceId = ""
+		b.SourceAt = point.GetTakenAt()
+	}
+	if r.GetNewest() { // The databases have got all of their archives.
+		b.Databases = nil
+	}
+	addBranch(o, c.GetProject(), b)
+}
+
+// branchToSnapshot is called when a volume returns to a snapshot outside of an atomic update.
+func branchToSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) {
+	addBranch(o, v.GetProject(), &projectpb.Branch{
+		Workspace: v.GetWorkspace(),
+		JobId:     o.caller.job.GetId(),
+		SourceId:  s.GetId(),
+		SourceAt:  s.GetCreatedAt(),
+		Volumes:   []string{v.GetName()},
+	})
+}
+
+// branchAfterJob records the restores that have no step but their job's end.
+func branchAfterJob(o *op, job *jobpb.Job) {
+	spec := job.GetSpec()
+	switch {
+	case job.GetState() != jobpb.State_STATE_SUCCEEDED:
+	case spec.GetCheckpoint().GetRestore().GetRecreates():
+		branchInPlace(o, job)
+	case spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetBackupAt() != nil && !spec.IsPart():
+		addBranch(o, spec.GetProject(), &projectpb.Branch{
+			Workspace: spec.GetWorkspace(),
+			JobId:     job.GetId(),
+			SourceAt:  cmp.Or(spec.GetJournalUntil(), spec.GetBackupAt()),
+			Volumes:   []string{spec.GetVolume()},
+		})
+	}
+}
