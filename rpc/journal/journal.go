@@ -31,6 +31,8 @@ const maxSearches = 4
 type Config struct {
 	State  *call.State
 	Client func(*state.Tx) (*bucket.Client, error)
+	// Follow gives searches the entries from a base up to a time. If it is nil, they come from the bucket.
+	Follow func(base *checkpointpb.Checkpoint, until time.Time) journal.Chain
 }
 
 // Service implements journalpb.JournalServiceServer.
@@ -81,7 +83,7 @@ func (s *Service) FindForJob(ctx context.Context, _ *journalpb.FindForJobRequest
 	if !ok {
 		return nil, errs.New(errs.PermissionDenied, "only a job that reads the past of a volume looks for a point")
 	}
-	return s.Search(ctx, tx, ref, spec.GetVolume(), until)
+	return s.searchAmong(ctx, tx, tx.OwnCheckpoints(ref.Project, ref.Workspace), spec.GetVolume(), until)
 }
 
 // callingJob returns the calling job, and a view of all workspaces. The job may read another workspace, which its

@@ -10,21 +10,34 @@ import (
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/journalpb"
+	"waypoint/api/policypb"
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
 	"waypoint/internal/backup"
 	"waypoint/internal/bucket"
 	"waypoint/internal/bucket/journal"
+	"waypoint/rpc/call"
 )
 
 // A search reads and checks all entries that a restore would apply. So the user learns of a missing or damaged one
 // before anything changes, and all volumes and databases end at the same point.
 
-// Search returns the last point of a workspace up to a time. With the name of a volume, the point is only for that.
+// Search returns the last point of a workspace up to a time. With the name of a volume, the point is only for that. It also
+// finds the points of a workspace that was destroyed since, and for admins those of a destroyed project.
 func (s *Service) Search(
 	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time,
 ) (*journalpb.Found, error) {
-	saved := tx.OwnCheckpoints(ref.Project, ref.Workspace)
+	saved := state.CheckpointsAround(tx, ref, until)
+	if call.From(ctx).Scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil {
+		saved = slices.DeleteFunc(saved, tx.IsOfFormerProject)
+	}
+	return s.searchAmong(ctx, tx, saved, volume, until)
+}
+
+// searchAmong is Search for the saved checkpoints of one workspace.
+func (s *Service) searchAmong(
+	ctx context.Context, tx *state.Tx, saved []*checkpointpb.Checkpoint, volume string, until time.Time,
+) (*journalpb.Found, error) {
 	base := lastBase(saved, until, func(c *checkpointpb.Checkpoint) bool { return canBringBack(c, volume) })
 	if base == nil || !until.After(base.GetTakenAt().AsTime()) {
 		return &journalpb.Found{}, nil
@@ -46,6 +59,13 @@ func (s *Service) Search(
 	}
 	if chain.IsCut && found.GetLimit() == "" {
 		found.Limit = "the journal was interrupted then, and has begun anew with a later backup"
+	}
+	if chain.Gap != "" && found.GetLimit() == "" {
+		found.Limit = "it was interrupted then: " + chain.Gap
+	}
+	trouble := state.JournalTrouble(tx, state.WorkspaceOf(base))
+	if trouble.GetProblem() != "" && until.After(trouble.GetStalledAt().AsTime()) && found.GetLimit() == "" {
+		found.Limit = "it is interrupted: " + trouble.GetProblem()
 	}
 	return found, nil
 }
@@ -79,6 +99,9 @@ func (s *Service) follow(ctx context.Context, tx *state.Tx, base *checkpointpb.C
 		defer func() { <-s.searching }()
 	case <-ctx.Done():
 		return journal.Chain{}, unreadable(context.Cause(ctx))
+	}
+	if s.cfg.Follow != nil {
+		return s.cfg.Follow(base, until), nil
 	}
 	j, err := s.journalOf(tx, base)
 	if err != nil {
@@ -123,6 +146,9 @@ func (s search) releasesOf(e journal.Entry) (_ *checkpointpb.Checkpoint, misfit 
 			return nil, "volume " + s.volume + " is not in the journal"
 		}
 		return s.base, ""
+	}
+	if len(e.GetDeployments()) == 0 && len(s.base.GetApps()) > 0 {
+		return nil, "no app served then"
 	}
 	for _, c := range s.saved[slices.Index(s.saved, s.base):] {
 		if c.IsWhole() && journal.Misfit(e.Entry, s.base, c) == "" {

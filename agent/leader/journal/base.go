@@ -69,6 +69,7 @@ func (f *follower) appendBase(ctx context.Context, b *base) error {
 		return err
 	}
 	f.cut = nil
+	f.gap = ""
 	f.segmentBytes = 0
 	f.status.noteBase()
 	return f.recordBase(ctx)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/agent/leader"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/journalpb"
@@ -54,11 +56,17 @@ type follower struct {
 	skippedID    string        // a checkpoint that cannot become a base
 	reading      time.Duration // how long the positions and rounds of the last entry took
 	databases    positions
+	// gap says why changes since checkedAt may have no entry, or is "".
+	gap       string
+	checkedAt time.Time
 }
 
 func newFollower(t *Task, term leader.Term, folder string, ref state.WorkspaceRef) *follower {
 	status := newStatus(t.cfg.Store.Read(), ref, t.cfg.Now())
-	return &follower{task: t, term: term, folder: folder, ref: ref, status: status, databases: positions{task: t}}
+	return &follower{
+		task: t, term: term, folder: folder, ref: ref, status: status, databases: positions{task: t},
+		gap: "the cluster was changing its leader",
+	}
 }
 
 // start lets the follower run until ctx ends or stop is called.
@@ -116,6 +124,9 @@ func (f *follower) run(ctx context.Context) {
 }
 
 func (f *follower) note(ctx context.Context, err error, every time.Duration) {
+	if err != nil && f.gap == "" {
+		f.gap = displayText(err.Error())
+	}
 	if ctx.Err() == nil && f.status.noteResult(err, f.task.cfg.Now(), every) {
 		f.task.cfg.Logger.Warn("changes do not reach the journal, retrying",
 			"project", f.ref.Project, "workspace", f.ref.Workspace, "error", err)
@@ -201,11 +212,15 @@ func (f *follower) appendPresent(ctx context.Context) error {
 	f.databases.archive(ctx)
 	e.Databases = f.databases.archived()
 	e.Inexact = slices.Concat(rounds.inexact(), f.databases.inexact(len(volumes)))
+	if state.IsBeingDeployed(now, f.ref) {
+		e.Inexact = append(e.Inexact, "it was taken during a deployment, and a newer version may have changed its data")
+	}
 	if f.isNews(e) {
 		if err := f.write(ctx, e, rounds); err != nil {
 			return f.failed(ctx, tx, err)
 		}
 	}
+	f.gap, f.checkedAt = "", e.Name.Time()
 	f.noteReach(e)
 	if f.segmentBytes > maxSegment {
 		f.status.wantBase(tx, f.task.cfg.Now(), true)
@@ -218,6 +233,11 @@ func (f *follower) following() journal.Entry {
 	e := journal.Entry{
 		Name:  journal.Name{Segment: f.head.Name.Segment, Sequence: f.head.Name.Sequence + 1, Generation: f.generation},
 		Entry: &journalpb.Entry{Parent: f.head.Name.String(), Chain: f.head.GetChain()},
+	}
+	if f.gap != "" {
+		e.Gap = f.gap
+		every := backup.JournalEvery(f.task.cfg.Store.Read().Bucket())
+		e.GapSince = timestamppb.New(clock.Later(f.checkedAt, f.head.Name.Time()).Add(every))
 	}
 	for _, v := range f.head.GetVolumes() {
 		e.Volumes = append(e.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Parent: v.GetRound()})

@@ -58,6 +58,7 @@ func TestAnIdleSiteSendsNothingAndABusyOneListsNothing(t *testing.T) {
 		return false
 	})
 	s.ticks("", "c", "", "", "d", "")
+	defer s.wants(s.now.Add(-11*time.Second), "abc", "") // An idle time is no gap.
 	if requests.Load() != 2 || uploads.Load() != 2 {
 		t.Errorf("two changes have cost %d requests, of which %d are uploads", requests.Load(), uploads.Load())
 	}
@@ -120,6 +121,7 @@ func TestALongOutageIsAProblemAndQueuesNothing(t *testing.T) {
 	before := s.head.Name.Sequence
 	s.ticks("e")
 	s.wants(s.now, "abcde", "")
+	s.wants(reach.Add(time.Minute), "ab", "interrupted")
 	if problem() != "" || s.head.Name.Sequence != before+1 {
 		t.Errorf("afterward, the problem is %q and the head %s", problem(), s.head.Name)
 	}

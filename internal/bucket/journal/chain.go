@@ -80,6 +80,8 @@ type Chain struct {
 	Fault error
 	// IsCut is true if the series ends because the next entry begins another chain.
 	IsCut bool
+	// Gap says why the series may lack changes from before the time that was asked for, or is "".
+	Gap string
 }
 
 // Follow reads and checks the entries from a base up to a time.
@@ -107,9 +109,12 @@ func (j Journal) Follow(ctx context.Context, base Segment, until time.Time) (Cha
 			}
 		}
 	}
-	if following != (Name{}) && following.IsBase() {
+	if following != (Name{}) {
 		e, err := j.Read(ctx, following, nil) // Its damage would not concern the time that was asked for.
 		chain.IsCut = err == nil && e.GetParent() == ""
+		if err == nil && e.GetGapSince().AsTime().Before(until) {
+			chain.Gap = e.GetGap()
+		}
 	}
 	return chain, nil
 }
