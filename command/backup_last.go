@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
@@ -24,7 +25,7 @@ type lastBackup struct {
 	hasBucket  bool
 	unknown    error                           // why it is not known whether there is a bucket
 	workspaces []*checkpointpb.WorkspaceStatus // that get a backup
-	waysBack   []string                        // a command for each backup that was made
+	backups    []*historypb.PlanRequest        // asks for each backup that was made
 }
 
 // lastBackupFlag adds -no-backup. The backup runs with the connection and the logging of opts.
@@ -105,18 +106,29 @@ func (l *lastBackup) takeOne(ctx context.Context, opts *jobFlags, env *cli.Env, 
 		return err
 	}
 	if b := backupOfJobs(ctx, env, cc, sel, backuppb.Reason_REASON_REMOVAL, id); b != nil {
-		l.waysBack = append(l.waysBack, restoreCall(sel, b.GetId(), l.target))
+		hasVolume := slices.ContainsFunc(b.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == l.target })
+		if l.target != "" && !hasVolume && !slices.Contains(b.GetDatabases(), l.target) {
+			return errs.New(errs.Conflict, "backup %s has left out %s", b.GetId(), l.target)
+		}
+		l.backups = append(l.backups, &historypb.PlanRequest{Project: sel.Project, Workspace: sel.Workspace, Id: b.GetId(), Target: l.target})
 	}
 	return nil
 }
 
-// sayWayBack ends the output of the command, unless that has failed. It returns err.
-func (l *lastBackup) sayWayBack(env *cli.Env, err error) error {
+// sayWayBack ends the output of the command, unless that has failed. It names only commands that the cluster
+// accepts, and returns err.
+func (l *lastBackup) sayWayBack(ctx context.Context, env *cli.Env, cc cli.Conn, err error) error {
 	if err != nil {
 		return err
 	}
-	for _, command := range l.waysBack {
-		fmt.Fprintf(env.Stderr, "To get it back, run: %s\n", output.Escape(command))
+	for _, request := range l.backups {
+		sel := &cli.Selection{Project: request.GetProject(), Workspace: request.GetWorkspace()}
+		if _, err := planRestore(ctx, env, cc, sel, request); err != nil {
+			fmt.Fprintf(env.Stderr, "Warning: backup %s was made, but you cannot restore it now: %s\n",
+				request.GetId(), output.Escape(err.Error()))
+			continue
+		}
+		fmt.Fprintf(env.Stderr, "To get it back, run: %s\n", output.Escape(restoreCall(sel, request.GetId(), l.target)))
 	}
 	return nil
 }

@@ -8,12 +8,14 @@ import (
 	"strings"
 
 	"github.com/posener/complete"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
 	"waypoint/client/prepare"
@@ -105,14 +107,25 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	hasHistory := !errs.Is(err, errs.Unimplemented)
 	isOnlyOnMachines := func(b *historypb.Backup) bool { return strings.EqualFold(b.GetId(), r.id) && !b.GetInBucket() }
 	if slices.ContainsFunc(history, isOnlyOnMachines) {
-		plain := &restoreRun{request: &historypb.PlanRequest{Id: r.id, As: r.as, Newest: r.newest}, approval: r.approval, opts: r.opts}
+		request := &historypb.PlanRequest{Id: r.id, As: r.as, Newest: r.newest, Online: r.as != ""}
+		plain := &restoreRun{request: request, approval: r.approval, opts: r.opts}
 		return plain.run(ctx, env, cc, &cli.Selection{Project: into.Project, Workspace: from})
 	}
 	c, err := r.choose(saved.GetCheckpoints(), from, present.GetRestore())
 	if err != nil {
 		return err
 	}
-	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty, AllowMissingApps: r.allowMissingApps}
+	var point *journalpb.Point
+	resumes := r.until == nil && present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() != ""
+	if c != nil && r.id == "" && !resumes {
+		c, point, err = r.askPlanner(ctx, env, cc, saved.GetCheckpoints(), c)
+		if err != nil {
+			return err
+		}
+	}
+	work := &jobpb.CheckpointWork{
+		Id: c.GetId(), Point: point, Newest: r.newest, StartEmpty: r.startEmpty, AllowMissingApps: r.allowMissingApps,
+	}
 	goesOn := present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() == c.GetId()
 	work.Replace = c != nil && from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
 	work.Exact = hasHistory && c != nil && (r.id != "" || r.until != nil)
@@ -120,6 +133,9 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	if c != nil {
 		showBackup(env, c)
 		r.showLater(env, c, history, present)
+	}
+	if r.as != "" && len(c.GetApps()) > 0 {
+		fmt.Fprintln(env.Stderr, `The apps of the copy can reach the outside. "waypoint restore -as" makes a copy that is offline.`)
 	}
 	if work.Replace {
 		warnOfChangedSecrets(ctx, env, cc, into.Ref(), c.GetTakenAt().AsTime())
@@ -144,6 +160,35 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 		return output.Linef("To undo this, run: %s", restoreCall(into, b.GetId(), ""))(env.Stdout)
 	}
 	return nil
+}
+
+// askPlanner returns the saved checkpoint that the cluster chooses, with the time of its point if it has one. Servers
+// before release 0.6 cannot choose for this command, so the fallback counts with them.
+func (r *backupRestore) askPlanner(
+	ctx context.Context, env *cli.Env, cc cli.Conn, saved []*checkpointpb.Checkpoint, fallback *checkpointpb.Checkpoint,
+) (*checkpointpb.Checkpoint, *journalpb.Point, error) {
+	sel := &cli.Selection{Project: fallback.GetProject(), Workspace: fallback.GetWorkspace()}
+	plan, err := planRestore(ctx, env, cc, sel, &historypb.PlanRequest{At: r.until, As: r.as, InBucket: true})
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
+		return nil, nil, err
+	}
+	if plan.GetJournalError() != "" && plan.GetInBucket() {
+		return nil, nil, errs.New(errs.Conflict, "%s; for the last backup without the journal, name its ID, %s",
+			plan.GetJournalError(), fallback.GetId())
+	}
+	i := slices.IndexFunc(saved, func(c *checkpointpb.Checkpoint) bool { return c.GetId() == plan.CheckpointID() })
+	if !plan.GetInBucket() || i < 0 || !saved[i].IsWhole() {
+		return fallback, nil, nil
+	}
+	if plan.GetJournalLimit() != "" {
+		fmt.Fprintf(env.Stderr, "Later writes may be missing: %s.\n", output.Escape(plan.GetJournalLimit()))
+	}
+	c := proto.CloneOf(saved[i])
+	if point := plan.GetPoint(); point != nil {
+		c.TakenAt, c.Inexact = point.GetTakenAt(), point.GetInexact()
+		fmt.Fprintln(env.Stderr, "The workspace is gone, so it also gets the changes that the journal has after its backup.")
+	}
+	return c, plan.GetPoint(), nil
 }
 
 // showLater says which newer data the restore of a backup leaves out, and how to get it.

@@ -182,7 +182,7 @@ project file has its block, "waypoint up" creates an empty one again. ` + databa
 				}
 				work := &jobpb.DatabaseWork{Name: db.Name(), Force: force}
 				const operation = jobpb.Operation_OPERATION_DATABASE_DESTROY
-				return last.sayWayBack(env, opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work))
+				return last.sayWayBack(ctx, env, cc, opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work))
 			}
 			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},

@@ -168,7 +168,7 @@ project file too, or the next "waypoint up" registers it again.`,
 				if err != nil {
 					return fmt.Errorf("delete project %s: %w", name, err)
 				}
-				return last.sayWayBack(env, conn.Show(env, reply, func(w io.Writer) error {
+				return last.sayWayBack(ctx, env, cc, conn.Show(env, reply, func(w io.Writer) error {
 					return showDestroyed(w, name, reply.GetPredecessor())
 				}))
 			})

@@ -27,8 +27,8 @@ brings back what was destroyed.
 
 It takes the newest state that the site had up to -at: a backup, or a point of the bucket's journal, which has one for
 every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. Without -at, a site or
-a volume gets its newest backup, and a volume that has lost all its copies gets the last point. "waypoint backup list"
-shows all backups with their IDs.
+a volume gets its newest backup, or its last state if it was destroyed or lost. "waypoint backup list" shows all backups
+with their IDs.
 
 The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
 returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the
@@ -43,6 +43,7 @@ func restoreCommand() *cli.Command {
 		"go back to before the update to this `version`, such as v12 or web/v12, or before the last \"restore\" or \"takeover\"")
 	f.String(&request.As, "as", "", complete.PredictNothing,
 		"replace nothing, and restore into a new workspace, database, volume or file with this `name`")
+	f.Bool(&request.Online, "online", "with -as, for a whole workspace: let the apps of the copy reach the outside")
 	f.Bool(&request.Delete, "delete", "for a path: also delete the files there that the backup lacks")
 	f.Bool(&request.Force, "force", "go on although the present state cannot be saved, or a restored app does not start")
 	wholeWorkspaceFlags(f, &request.Newest, &request.StartEmpty, &request.AllowMissingApps)
@@ -135,6 +136,11 @@ func (r *restoreRun) run(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cl
 	if plan.GetQuestion() != "" {
 		warnOfChangedSecrets(ctx, env, cc, sel.Ref(), plan.GetAt().AsTime())
 		if err := r.approval.Confirm(env, plan.GetQuestion()); err != nil {
+			return err
+		}
+	}
+	if plan.GetRisk() != "" && env.Terminal.Is(env.Stdin) {
+		if err := r.approval.Confirm(env, plan.GetRisk()); err != nil {
 			return err
 		}
 	}

@@ -160,7 +160,7 @@ plain volume, run "docker volume rm" on its machine.`,
 					return fmt.Errorf("remove volume %s: %w", v.GetName(), err)
 				}
 				done := output.Linef("Removed volume %s. Its machines delete its files.", v.GetName())
-				return last.sayWayBack(env, conn.Show(env, reply, done))
+				return last.sayWayBack(ctx, env, cc, conn.Show(env, reply, done))
 			})
 		},
 	}

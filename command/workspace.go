@@ -145,7 +145,7 @@ It fails while a machine is off. Repeat the command when that machine is back, o
 					return err
 				}
 				work := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY, Force: force}
-				return last.sayWayBack(env, opts.submitForWorkspace(ctx, env, cc, sel, work))
+				return last.sayWayBack(ctx, env, cc, opts.submitForWorkspace(ctx, env, cc, sel, work))
 			})
 		},
 	}

@@ -81,6 +81,7 @@ func (opts *jobFlags) fork(
 	if dataOnly || len(source.GetContents().GetApps()) == 0 {
 		err = copyData()
 	} else {
+		fmt.Fprintln(env.Stderr, "The apps of the fork can reach the outside, and may repeat work that is queued, such as mail.")
 		err = opts.deployAfter(ctx, env, cc, sel, work.GetFrom(), copyData)
 	}
 	if err != nil || opts.conn.JSON || opts.detach {

@@ -13,11 +13,12 @@ import (
 	"waypoint/errs"
 )
 
-// This file finds the backup that a user means.
+// chooser finds the backup that a user means.
+type chooser struct{ *planner }
 
 // named returns the backup that the request names by its ID, or by what has followed it. It returns nil if the request
 // asks for a time. For an update whose backup is gone, it makes the request ask for the time of that update.
-func (p *planner) named(hasTarget func(*entry) bool) (*entry, error) {
+func (p chooser) named(hasTarget func(*entry) bool) (*entry, error) {
 	id, before := p.req.GetId(), p.req.GetBefore()
 	if id != "" {
 		at := slices.IndexFunc(p.entries, func(e *entry) bool {
@@ -65,7 +66,7 @@ func isVersion(name, given string) bool { return name == given || strings.HasSuf
 
 // findUpdate returns when a version was deployed, or the zero time. It refuses a version that several apps have got in
 // different jobs.
-func (p *planner) findUpdate(version string) (began time.Time, _ error) {
+func (p chooser) findUpdate(version string) (began time.Time, _ error) {
 	app, number, hasApp := strings.Cut(version, "/")
 	if !hasApp {
 		app, number = "", version
@@ -90,37 +91,79 @@ func (p *planner) findUpdate(version string) (began time.Time, _ error) {
 	return began, nil
 }
 
-// isCandidate reports whether a backup is old enough. Users see times in whole seconds. Without a time, the backups of
-// restores do not count, because a command that is repeated must not undo itself.
-func (p *planner) isCandidate(e *entry) bool {
+// isUnspecific reports whether the request names neither a backup nor a time.
+func (p chooser) isUnspecific() bool {
+	return p.req.GetId() == "" && p.req.GetAt() == nil && p.req.GetBefore() == ""
+}
+
+// askForLast lets a request that names no state ask for the last one.
+func (p chooser) askForLast() {
+	if p.isUnspecific() {
+		p.until = p.now
+		p.wantsLast = true
+	}
+}
+
+// isOldEnough reports whether a backup is not from after the time that is asked for. Users see the times of backups in
+// whole seconds.
+func (p chooser) isOldEnough(e *entry) bool {
 	switch {
-	case p.until.IsZero():
-		return e.GetReason() != backuppb.Reason_REASON_RESTORE
+	case p.until.IsZero(), p.wantsLast:
+		return true
 	case p.req.GetBefore() != "":
 		return e.time().Before(p.until)
+	case p.until.Nanosecond() != 0:
+		return !e.time().After(p.until)
 	}
 	return !e.time().Truncate(time.Second).After(p.until)
 }
 
-// newest returns the newest candidate that fits, or nil.
-func (p *planner) newest(fits func(*entry) bool) *entry {
+// standsForTime reports whether the state of the time that is asked for descends from a backup. Without a time, only the
+// backups of restores do not count, because a command that is repeated must not undo itself.
+func (p chooser) standsForTime(e *entry, way lineage) bool {
+	isBeforeRestore := e.GetReason() == backuppb.Reason_REASON_RESTORE
+	switch {
+	case p.until.IsZero():
+		return !isBeforeRestore
+	case way.discarding(e.GetId(), e.time()) != nil:
+		return false
+	}
+	// The restores of files, and those of release 0.5, have recorded no branches.
+	return !isBeforeRestore || !p.until.After(e.time()) || way.returnsTo(e.GetId())
+}
+
+// newest returns the newest backup that fits and stands for the time that is asked for, or nil.
+func (p chooser) newest(fits func(*entry) bool) *entry {
+	way := p.lineageAt(p.until)
 	for _, e := range p.entries {
-		if p.isCandidate(e) && fits(e) {
+		if p.isOldEnough(e) && p.standsForTime(e, way) && fits(e) {
 			return e
 		}
 	}
 	return nil
 }
 
+// sayDiscarded warns if the newest backup, which is the default, has data that a restore has discarded since.
+func (p chooser) sayDiscarded(e *entry) {
+	if e == nil || !p.until.IsZero() {
+		return
+	}
+	if b := p.lineageAt(p.now).discarding(e.GetId(), e.time()); b != nil {
+		p.say("Warning: backup %s has data that the restore of %s has discarded. To leave that data out, add -at=0s.",
+			e.GetId(), p.timeText(b.GetCreatedAt().AsTime()))
+	}
+}
+
 // choose returns the backup that the request names, or else the newest one that has the target, or nil.
-func (p *planner) choose(what string, hasTarget func(*entry) bool) (*entry, error) {
+func (p chooser) choose(what string, hasTarget func(*entry) bool) (*entry, error) {
 	e, err := p.named(hasTarget)
 	switch {
 	case err != nil:
 		return nil, err
 	case e == nil:
 		p.sayJustAfter(hasTarget)
-		return p.newest(hasTarget), nil
+		e = p.newest(hasTarget)
+		p.sayDiscarded(e)
 	case !hasTarget(e):
 		return nil, errs.New(errs.NotFound, `backup %s cannot bring back %s%s: see "waypoint backup list"`,
 			e.GetId(), what, prefixed(", because ", e.GetObstacle()))
@@ -129,12 +172,12 @@ func (p *planner) choose(what string, hasTarget func(*entry) bool) (*entry, erro
 }
 
 // sayJustAfter names a backup in the rest of the minute that the user has typed, who may know it as that of this minute.
-func (p *planner) sayJustAfter(hasTarget func(*entry) bool) {
+func (p chooser) sayJustAfter(hasTarget func(*entry) bool) {
 	if p.req.GetAt() == nil || !p.until.Equal(p.until.Truncate(time.Minute)) {
 		return
 	}
 	for _, e := range slices.Backward(p.entries) {
-		if !p.isCandidate(e) && hasTarget(e) && e.time().Sub(p.until) < time.Minute {
+		if !p.isOldEnough(e) && hasTarget(e) && e.time().Sub(p.until) < time.Minute {
 			p.say("Backup %s is of %s, just after that time. To take it, name its ID.", e.GetId(), p.timeText(e.time()))
 			return
 		}
@@ -143,8 +186,8 @@ func (p *planner) sayJustAfter(hasTarget func(*entry) bool) {
 
 // chooseForSite is choose for the whole workspace. Unless the request names a backup, it prefers one that has apps and
 // all data, and says which newer one it passes over.
-func (p *planner) chooseForSite() (*entry, error) {
-	hasSite := func(e *entry) bool { return e.whole != nil }
+func (p chooser) chooseForSite() (*entry, error) {
+	hasSite := func(e *entry) bool { return e.whole != nil && (e.saved != nil || !p.req.GetInBucket()) }
 	e, err := p.choose("the whole workspace", hasSite)
 	if e == nil {
 		return nil, cmp.Or(err, p.errNoBackup("workspace "+p.Workspace, hasSite))
@@ -161,7 +204,7 @@ func (p *planner) chooseForSite() (*entry, error) {
 }
 
 // lack names something that a backup of the whole workspace should have, and has not. It may return "".
-func (p *planner) lack(e *entry) string {
+func (p chooser) lack(e *entry) string {
 	c := e.whole
 	switch {
 	case c.GetPartial():
@@ -192,8 +235,12 @@ func (w *workspace) withoutInstant(c *checkpointpb.Checkpoint) string {
 }
 
 // errNoBackup says that nothing is old enough, and what there is instead.
-func (p *planner) errNoBackup(what string, hasTarget func(*entry) bool) error {
+func (p chooser) errNoBackup(what string, hasTarget func(*entry) bool) error {
 	for _, e := range slices.Backward(p.entries) {
+		if hasTarget(e) && !p.until.IsZero() && p.isOldEnough(e) {
+			return errs.New(errs.NotFound, "%s has no backup of what it had at %s, because a restore had replaced the data of "+
+				`its earlier backups: to take one all the same, name its ID from "waypoint backup list"`, what, p.timeText(p.until))
+		}
 		if hasTarget(e) && !p.until.IsZero() {
 			return errs.New(errs.NotFound, `%s has no backup until %s: the oldest is of %s; see "waypoint backup list"`,
 				what, p.timeText(p.until), p.timeText(e.time()))

@@ -56,8 +56,9 @@ func (p *planner) archiveAt(name string, at time.Time) (*databasepb.Database, ti
 }
 
 func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) {
+	p.lineageAt = func(at time.Time) lineage { return databaseLineage(p.branches, at, name) }
 	hasDatabase := func(e *entry) bool { return slices.Contains(e.GetDatabases(), name) }
-	e, err := p.choose("database "+name, hasDatabase)
+	e, err := chooser(p).choose("database "+name, hasDatabase)
 	if err != nil {
 		return databaseSource{}, err
 	}
@@ -77,7 +78,7 @@ func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) 
 		return databaseSource{}, errs.New(errs.NotFound, "no backup of the workspace has database %s: name a time with -at", name)
 	}
 	if e == nil {
-		return databaseSource{}, p.errNoBackup("database "+name, hasDatabase)
+		return databaseSource{}, chooser(p).errNoBackup("database "+name, hasDatabase)
 	}
 	c := e.saved
 	if p.keepsDatabase(e, name) {

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/historypb"
 	"waypoint/api/journalpb"
+	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 )
@@ -21,12 +22,13 @@ import (
 // workspace is the past and the present of a workspace.
 type workspace struct {
 	state.WorkspaceRef
-	tx      *state.Tx
-	now     time.Time
-	present *checkpointpb.Checkpoint
-	entries []*entry // newest first
+	tx       *state.Tx
+	now      time.Time
+	present  *checkpointpb.Checkpoint
+	entries  []*entry            // newest first
+	branches []*projectpb.Branch // oldest first
 	// search looks for a point in the journal. It is set only for a plan.
-	search func(volume string, until time.Time) (*journalpb.Found, error)
+	search func(volume string, until time.Time, limit time.Duration) (*journalpb.Found, error)
 }
 
 // entry is one backup. It has a kept checkpoint, a saved one, both, or only snapshots.
@@ -49,6 +51,7 @@ func (e *entry) hasVolume(name string) bool {
 
 func load(tx *state.Tx, ref state.WorkspaceRef, isAdmin bool, now time.Time) *workspace {
 	w := &workspace{WorkspaceRef: ref, tx: tx, now: now, present: tx.DraftCheckpoint(ref.Project, ref.Workspace)}
+	w.branches = branchesOf(tx, ref)
 	byID := map[string]*entry{}
 	entryFor := func(id string) *entry {
 		if byID[id] == nil {
@@ -107,6 +110,12 @@ func (w *workspace) describe(e *entry) {
 	e.Reason = reasonOf(c)
 	e.Occasion = occasionOf(e.Backup, change)
 	e.Notes = notesOn(e.saved, change)
+	for _, b := range w.branches {
+		if b.GetJobId() == e.GetJobId() && e.GetReason() == backuppb.Reason_REASON_RESTORE {
+			e.RestoredTo = b.GetSourceAt()
+			e.Notes = append(e.Notes, "followed by a restore to "+b.GetSourceAt().AsTime().Format(time.DateTime+" MST"))
+		}
+	}
 	if e.kept != nil {
 		e.Obstacle = Compare(w.tx, e.kept, w.present, w.now).GetObstacle()
 	}

@@ -65,7 +65,9 @@ func (s *Service) PlanRestore(ctx context.Context, req *historypb.PlanRequest) (
 	if err != nil {
 		return nil, err
 	}
-	w.search = func(volume string, until time.Time) (*journalpb.Found, error) {
+	w.search = func(volume string, until time.Time, limit time.Duration) (*journalpb.Found, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
 		return s.cfg.Search(ctx, w.tx, w.WorkspaceRef, volume, until)
 	}
 	return w.plan(req)

@@ -166,25 +166,27 @@ func TestATimeMeansTheNewestStateThatHasServed(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		s := newShop(t)
 		type state struct {
-			id      string
-			at      time.Time
-			isWhole bool
+			id              string
+			at              time.Time
+			isWhole         bool
+			isBeforeRestore bool // It stands only for its own second.
 		}
 		var served []state
 		at := clock("02:00").AsTime()
 		for i := range 20 {
 			at = at.Add(time.Second + time.Duration(random.Int64N(int64(20*time.Minute))))
 			id, stamp, kind := fmt.Sprint("B", i), timestamppb.New(at), random.IntN(4)
+			reason := backuppb.Reason(random.IntN(int(backuppb.Reason_REASON_REMOVAL)))
 			switch kind {
 			case 0:
-				s.keep(id, stamp, backuppb.Reason(random.IntN(int(backuppb.Reason_REASON_REMOVAL))))
+				s.keep(id, stamp, reason)
 			case 1:
 				s.save(id, stamp, nil)
 			default:
 				s.addSnapshot(&copiespb.Snapshot{Id: id, Kind: copiespb.Snapshot_KIND_RESTORE, OfUpdate: kind == 3, CreatedAt: stamp})
 			}
 			if kind != 3 {
-				served = append(served, state{id, at, kind < 2})
+				served = append(served, state{id, at, kind < 2, kind == 2 || (kind == 0 && reason == backuppb.Reason_REASON_RESTORE)})
 			}
 		}
 		for range 40 {
@@ -192,7 +194,8 @@ func TestATimeMeansTheNewestStateThatHasServed(t *testing.T) {
 			target := []string{"", "data", "data:/a.jpg"}[random.IntN(3)]
 			want := ""
 			for _, state := range served {
-				if state.at.Unix() <= until.Unix() && (state.isWhole || target != "") {
+				stands := state.at.Unix() == until.Unix() || (state.at.Before(until) && !state.isBeforeRestore)
+				if stands && (state.isWhole || target != "") {
 					want = state.id
 				}
 			}

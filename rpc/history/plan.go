@@ -33,13 +33,17 @@ type planner struct {
 	req   *historypb.PlanRequest
 	until time.Time // the zero time stands for the newest backup
 	plan  *historypb.Plan
+	// lineageAt returns the branches that lead to the target's state of a time.
+	lineageAt func(time.Time) lineage
+	// wantsLast is true if the target is gone, and the request names no state. Until is the present then.
+	wantsLast bool
 }
 
 func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 	if err := checkRequest(req); err != nil {
 		return nil, err
 	}
-	p := &planner{workspace: w, req: req, plan: &historypb.Plan{}}
+	p := &planner{workspace: w, req: req, plan: &historypb.Plan{InBucket: req.GetInBucket()}}
 	if req.GetAt() != nil {
 		p.until = req.GetAt().AsTime()
 	}
@@ -92,6 +96,8 @@ func checkRequest(req *historypb.PlanRequest) error {
 		return errs.New(errs.Invalid, "-delete is for a path such as uploads:/2026, without -as")
 	case req.GetTarget() != "" && (req.GetNewest() || req.GetStartEmpty() || req.GetAllowMissingApps()):
 		return errs.New(errs.Invalid, "-newest, -start-empty and -allow-missing-apps are for a whole workspace")
+	case req.GetOnline() && (req.GetAs() == "" || req.GetTarget() != ""):
+		return errs.New(errs.Invalid, "-online is for the copy of a whole workspace: add -as=NAME, and name no target")
 	}
 	return nil
 }
@@ -123,12 +129,23 @@ func (p *planner) say(format string, args ...any) {
 	p.plan.Effects = append(p.plan.Effects, fmt.Sprintf(format, args...))
 }
 
+// timeText returns a time as -at takes it. The plan's point has its milliseconds, without which -at takes the one before.
 func (p *planner) timeText(t time.Time) string {
-	zone := time.UTC
-	if p.req.GetZoneName() != "" {
-		zone = time.FixedZone(p.req.GetZoneName(), int(p.req.GetZoneOffset()))
+	if t.Equal(p.plan.GetPoint().GetTakenAt().AsTime()) {
+		return p.pointText(t)
 	}
-	return t.In(zone).Format(time.DateTime + " MST")
+	return t.In(p.zone()).Format(time.DateTime + " MST")
+}
+
+func (p *planner) pointText(t time.Time) string {
+	return t.In(p.zone()).Format(time.DateTime + ".999 MST")
+}
+
+func (p *planner) zone() *time.Location {
+	if p.req.GetZoneName() == "" {
+		return time.UTC
+	}
+	return time.FixedZone(p.req.GetZoneName(), int(p.req.GetZoneOffset()))
 }
 
 func (p *planner) timeAndAge(t time.Time) string {

@@ -1,7 +1,7 @@
 package history
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 	"time"
 
@@ -21,17 +21,28 @@ type pointPlanner struct{ *planner }
 // returns the backup, which may be nil. The volume is empty for the whole workspace.
 func (p pointPlanner) orPoint(e *entry, volume string) *entry {
 	isNamed := p.req.GetId() != "" || (e != nil && precedes(e, p.req.GetBefore()))
-	if e == nil || isNamed || !p.until.After(e.time()) || !p.hasBase() {
+	switch {
+	case e == nil || isNamed || (p.req.GetInBucket() && !p.wantsLast):
+		return e
+	case p.until.IsZero():
+		p.sayLaterPoint(e, volume)
+		return e
+	case !p.until.After(e.time()):
+		return e
+	case !p.hasBase():
+		p.sayNoJournal(e)
 		return e
 	}
-	found, err := p.search(volume, p.until)
+	found, err := p.searchAncestor(e, volume, p.until, backup.SearchLimit)
 	if err != nil {
+		p.plan.JournalError = err.Error()
 		p.say("The journal may have later data, but it cannot be used now: %v.", err)
 		if p.req.GetAs() == "" { // Even a restore that replaces nothing would let apps go on with older data.
 			p.plan.Question = "Restore it?"
 		}
 		return e
 	}
+	p.plan.JournalLimit = cmp.Or(found.GetFault(), found.GetLimit())
 	if found.GetFault() != "" {
 		p.say("The journal is broken, so the restore ends at the last good point: %s.", found.GetFault())
 	} else if found.GetLimit() != "" {
@@ -43,13 +54,86 @@ func (p pointPlanner) orPoint(e *entry, volume string) *entry {
 	point := p.pointEntry(found.GetCheckpointId(), found.GetPoint())
 	if volume == "" {
 		point.exactAt = p.lastExact(found)
+		p.plan.ExactAt = found.GetExactAt()
 	}
 	return point
 }
 
-// hasBase reports whether the journal goes on from any backup.
-func (p pointPlanner) hasBase() bool {
-	return slices.ContainsFunc(p.entries, func(e *entry) bool { return e.saved.GetJournal() != nil })
+// searchAncestor returns the last point from which the state of a time descends, as far as that is newer than a backup.
+func (p pointPlanner) searchAncestor(e *entry, volume string, at time.Time, limit time.Duration) (*journalpb.Found, error) {
+	way := p.lineageAt(at)
+	why := ""
+	for until := p.beforeAppsWereRemoved(e, volume, at); until.After(e.time()); {
+		found, err := p.search(volume, until, limit)
+		if err != nil {
+			return nil, err
+		}
+		// Without a point, the search has ended at its base.
+		reached := p.lastBaseAt(until)
+		if found.GetPoint() != nil {
+			reached = found.GetPoint().GetTakenAt().AsTime()
+		}
+		b := way.discarding("", reached)
+		if b == nil {
+			found.Limit = cmp.Or(why, found.GetLimit())
+			return found, nil
+		}
+		until = b.GetSourceAt().AsTime()
+		why = "its later points have data that the restore of " + p.timeText(b.GetCreatedAt().AsTime()) + " has discarded"
+	}
+	return &journalpb.Found{Limit: why}, nil
+}
+
+// beforeAppsWereRemoved moves a time before the backups without apps that the plan for a workspace has passed over.
+func (p pointPlanner) beforeAppsWereRemoved(chosen *entry, volume string, until time.Time) time.Time {
+	if volume != "" || len(chosen.GetApps()) == 0 {
+		return until
+	}
+	for _, e := range p.entries {
+		if e.saved != nil && len(e.GetApps()) == 0 && e.time().After(chosen.time()) && !e.time().After(until) {
+			until = e.time().Add(-time.Millisecond)
+		}
+	}
+	return until
+}
+
+// lastBaseAt returns the time of the last backup up to a time from which the journal goes on, or the zero time.
+func (p pointPlanner) lastBaseAt(until time.Time) time.Time {
+	for _, e := range p.entries {
+		if e.saved.GetJournal() != nil && !e.time().After(until) {
+			return e.time()
+		}
+	}
+	return time.Time{}
+}
+
+// hasBase reports whether the journal goes on from a backup up to the time that is asked for.
+func (p pointPlanner) hasBase() bool { return !p.lastBaseAt(p.until).IsZero() }
+
+// sayNoJournal tells a backup that is merely the last one from the state of an idle site.
+func (p pointPlanner) sayNoJournal(e *entry) {
+	if p.wantsLast || p.until.Sub(e.time()) < time.Second {
+		return
+	}
+	reason := "the journal does not cover that time"
+	if p.tx.Bucket() == nil {
+		reason = "a cluster without a bucket has no journal"
+	}
+	p.say("Writes between %s and %s may be missing, because %s.", p.timeText(e.time()), p.timeText(p.until), reason)
+}
+
+// sayLaterPoint names the point that is newer than the newest backup. A slow bucket must not hold up the plan for that.
+func (p pointPlanner) sayLaterPoint(e *entry, volume string) {
+	const limit = 5 * time.Second
+	if p.lastBaseAt(p.now).IsZero() {
+		return
+	}
+	found, err := p.searchAncestor(e, volume, p.now, limit)
+	if at := found.GetPoint().GetTakenAt().AsTime(); at.After(e.time()) {
+		p.say("The journal has later data than the newest backup, up to %s. For that, name a time with -at.", p.pointText(at))
+	} else if err != nil {
+		p.say("The journal may have later data than the newest backup. For that, name a time with -at.")
+	}
 }
 
 // pointEntry returns an entry for a point. The saved checkpoint with an ID has its releases.
@@ -70,9 +154,13 @@ func (p pointPlanner) lastExact(found *journalpb.Found) time.Time {
 	if found.GetExactAt() != nil {
 		last = found.GetExactAt().AsTime()
 	}
+	way := p.lineageAt(p.until)
+	if way.discarding("", last) != nil {
+		last = time.Time{}
+	}
 	for _, e := range p.entries {
 		isBetween := e.time().After(last) && !e.time().After(found.GetPoint().GetTakenAt().AsTime())
-		if isBetween && e.whole != nil && len(e.whole.GetInexact()) == 0 {
+		if isBetween && chooser(p).standsForTime(e, way) && e.whole != nil && len(e.whole.GetInexact()) == 0 {
 			return e.time()
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/names"
 )
 
@@ -25,20 +26,13 @@ func (p sitePlanner) planSite() error {
 	if !unfinished.IsUnfinished() || p.req.GetAs() != "" {
 		unfinished = nil
 	}
-	isUnspecific := p.req.GetId() == "" && p.req.GetAt() == nil && p.req.GetBefore() == ""
-	if isUnspecific && unfinished.GetCheckpointId() != "" {
-		p.req.Id = unfinished.GetCheckpointId()
-	}
-	e, err := p.chooseForSite()
+	e, err := p.chooseState(unfinished)
 	if err != nil {
 		return err
 	}
-	e = pointPlanner(p).orPoint(e, "")
-	if isUnspecific {
-		e = pointPlanner(p).resumedPoint(e, unfinished.GetPoint())
-	}
 	c := e.whole
-	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil
+	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil ||
+		p.req.GetInBucket()
 	if e.saved != nil && (needsSteps || p.req.GetForce() || p.req.GetAs() != "") {
 		c = e.saved
 	} else if needsSteps {
@@ -73,6 +67,35 @@ func (p sitePlanner) planSite() error {
 	}
 	p.planSteps(r, reason, unfinished)
 	return nil
+}
+
+// chooseState returns the backup or the point that the workspace gets. Without a word from the user, an unfinished restore
+// goes on with its own.
+func (p sitePlanner) chooseState(unfinished *projectpb.Restore) (e *entry, err error) {
+	p.lineageAt = func(at time.Time) lineage { return siteLineage(p.branches, at) }
+	resumes := chooser(p).isUnspecific() && unfinished.GetCheckpointId() != ""
+	if resumes {
+		p.req.Id = unfinished.GetCheckpointId()
+	} else if p.isGone() {
+		chooser(p).askForLast()
+	}
+	if e = p.backupOfLostCluster(); e == nil {
+		if e, err = chooser(p).chooseForSite(); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case resumes:
+		return pointPlanner(p).resumedPoint(e, unfinished.GetPoint()), nil
+	case p.getsAllRows(e.whole):
+		return e, nil
+	}
+	return pointPlanner(p).orPoint(e, ""), nil
+}
+
+// getsAllRows reports whether the databases of a checkpoint get all of their archives, which reach beyond any point.
+func (p sitePlanner) getsAllRows(c *checkpointpb.Checkpoint) bool {
+	return p.wantsLast && p.plan.GetPoint() == nil && state.HasOnlyLostDatabases(p.tx, c)
 }
 
 // whyInSteps says why a saved checkpoint cannot be restored within an atomic update, or returns "".
@@ -183,13 +206,16 @@ func (p sitePlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinish
 		p.sayKept(true)
 		p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
 	}
+	if work.GetKeepsPresent() && len(p.present.GetApps()) > 0 {
+		p.say("The apps still serve while that backup is made, so an undo lacks what they write from then on.")
+	}
 	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = work
 }
 
 func (p sitePlanner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
 	return &jobpb.CheckpointWork{
 		Id:               c.GetId(),
-		Exact:            true,
+		Exact:            !p.getsAllRows(c),
 		Point:            p.plan.GetPoint(),
 		Newest:           p.req.GetNewest(),
 		StartEmpty:       p.req.GetStartEmpty(),
@@ -206,6 +232,8 @@ func (p sitePlanner) sayLeftOut(c *checkpointpb.Checkpoint) {
 	hasArchive := func(db *checkpointpb.Database) bool { return db.GetRepository() != nil && db.GetLsn() != "" }
 	switch {
 	case !slices.ContainsFunc(c.GetDatabases(), hasArchive):
+	case p.getsAllRows(c):
+		p.say("The databases also get all later changes that the bucket has.")
 	case p.req.GetNewest():
 		p.say("The databases also get all later changes that the bucket has, so rows may lack their files.")
 	default:
@@ -227,10 +255,12 @@ func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source strin
 	pointPlanner(p).sayExactness(e)
 	p.plan.Done = fmt.Sprintf(`Workspace %s is a copy of %s as it was at %s. Remove it with "waypoint workspace destroy %[1]s".`,
 		name, p.Workspace, p.timeText(e.time()))
+	isOffline := p.planOffline(c)
 	if c == e.saved {
 		p.sayLeftOut(c)
 		spec := p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE)
 		spec.Workspace = name
+		spec.Offline = isOffline
 		spec.Checkpoint = p.stepsWork(c)
 		return nil
 	}
@@ -240,6 +270,25 @@ func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source strin
 	}
 	spec := p.addJob(jobpb.Operation_OPERATION_WORKSPACE_FORK)
 	spec.Workspace = name
+	spec.Offline = isOffline
 	spec.Fork = &jobpb.ForkWork{From: p.Workspace, At: at, CheckpointId: c.GetId()}
 	return nil
+}
+
+// planOffline says whether the apps of a checkpoint's copy can reach the outside, and reports true if they cannot.
+func (p sitePlanner) planOffline(c *checkpointpb.Checkpoint) bool {
+	const risk = "can reach the outside, and may repeat what was due at that time, such as payments and mail"
+	obstacle := state.OfflineCopyObstacle(p.tx, c, nil)
+	switch {
+	case len(c.GetApps()) == 0 || p.tx.Bucket().Trial(): // All apps of a trial are offline.
+	case p.req.GetOnline():
+		p.say("The apps of the copy %s.", risk)
+	case obstacle != "":
+		p.say("Warning: the apps of the copy %s. The copy cannot be kept offline: %s.", risk, obstacle)
+		p.plan.Risk = "Start the copy all the same?"
+	default:
+		p.say("The copy is offline: you can visit it, but its apps reach nothing outside. To let them, add -online.")
+		return true
+	}
+	return false
 }

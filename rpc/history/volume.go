@@ -30,14 +30,15 @@ type volumeSource struct {
 
 // chooseForVolume takes the newest of the workspace's backups, and of those that the volume's block makes.
 func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
+	p.lineageAt = func(at time.Time) lineage { return volumeLineage(p.branches, at, name) }
+	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
+	if record == nil || (record.GetHasCopies() && record.Missing()) {
+		chooser(p).askForLast()
+	}
 	hasVolume := func(e *entry) bool { return e.hasVolume(name) }
-	e, err := p.choose("volume "+name, hasVolume)
+	e, err := chooser(p).choose("volume "+name, hasVolume)
 	if err != nil {
 		return volumeSource{}, err
-	}
-	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
-	if p.isLost(record) && p.until.IsZero() { // There is no mistake to undo, so the last point is the best one.
-		p.until = p.now
 	}
 	if record == nil || record.GetHasCopies() { // A plain volume has no journal.
 		e = pointPlanner(p).orPoint(e, name)
@@ -51,7 +52,7 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 		return volumeSource{readAt: at, text: "its backup of " + p.timeAndAge(at.AsTime())}, nil
 	}
 	if e == nil {
-		return volumeSource{}, p.errNoBackup("volume "+name, hasVolume)
+		return volumeSource{}, chooser(p).errNoBackup("volume "+name, hasVolume)
 	}
 	at := slices.IndexFunc(e.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == name })
 	return volumeSource{entry: e, readAt: e.GetVolumes()[at].GetReadAt(), text: p.take(e, e.snapshots[name] != nil)}, nil

@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/bucketpb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
-	"waypoint/api/journalpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
 	"waypoint/client"
@@ -65,6 +66,8 @@ type Cluster struct {
 	Conn     grpc.ClientConnInterface // an admin's
 	Options  Options
 	Progress setup.Progress
+
+	until *timestamppb.Timestamp // the time that the user has chosen, or nil
 }
 
 // Settings returns the cluster's record of its bucket, which may be nil.
@@ -82,6 +85,9 @@ func (c Cluster) RestoreSites(ctx context.Context) ([]*Site, error) {
 	settings, err := c.Settings(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if c.Options.Manifest != "" {
+		c.until = settings.GetRestore().GetStateAt()
 	}
 	outcomes := []*Site{}
 	var restoring sync.WaitGroup
@@ -153,14 +159,17 @@ func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *
 
 func (c Cluster) explainOmission(site *bucketpb.Site, progress *projectpb.Restore) string {
 	reason := c.Options.whyNot(site)
-	command := fmt.Sprintf("waypoint backup restore -project=%s -workspace=%s", site.GetProject(), site.GetWorkspace())
+	flags := fmt.Sprintf("-project=%s -workspace=%s", site.GetProject(), site.GetWorkspace())
 	switch {
 	case site.GetCheckpointId() != "" && progress == nil:
 		return "it has been destroyed since"
 	case site.GetCheckpointId() != "":
-		return fmt.Sprintf(`%s: restore it with "%s"`, reason, command)
+		if c.until != nil {
+			flags += " -at=" + backup.TimeFlag(c.until.AsTime())
+		}
+		return fmt.Sprintf(`%s: restore it with "waypoint restore %s"`, reason, flags)
 	case progress.IsUnfinished():
-		return fmt.Sprintf(`%s: to let it begin without its data, run "%s -start-empty"`, reason, command)
+		return fmt.Sprintf(`%s: to let it begin without its data, run "waypoint backup restore %s -start-empty"`, reason, flags)
 	}
 	return reason + `: deploy it with "waypoint up"`
 }
@@ -188,7 +197,7 @@ func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *p
 	if progress.GetCheckpointId() != "" { // The job goes on with the restore that an earlier one has begun.
 		work.Id = progress.GetCheckpointId()
 		work.Point = progress.GetPoint()
-	} else if err := c.addLastPoint(ctx, site, work, outcome); err != nil {
+	} else if err := c.askPlanner(ctx, site, work, outcome); err != nil {
 		return "", err
 	}
 	reply, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: &jobpb.Spec{
@@ -203,32 +212,30 @@ func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *p
 	return reply.GetJob().GetId(), nil
 }
 
-// addLastPoint lets a job restore the last point of a site's journal, if that is newer than the site's backup. A site
-// without files needs none, because its databases get all of their archives.
-func (c Cluster) addLastPoint(ctx context.Context, site *bucketpb.Site, work *jobpb.CheckpointWork, outcome *Site) error {
+// askPlanner lets a job restore the last state of a site, which is usually a point of its journal. A site
+// without files needs no point, because its databases get all of their archives.
+func (c Cluster) askPlanner(ctx context.Context, site *bucketpb.Site, work *jobpb.CheckpointWork, outcome *Site) error {
 	if !site.GetHasVolumes() {
 		return nil
 	}
-	request := &journalpb.FindRequest{Project: site.GetProject(), Workspace: site.GetWorkspace()}
-	if c.Options.Manifest != "" { // The user has chosen a time.
-		settings, err := c.Settings(ctx)
-		if err != nil {
-			return err
-		}
-		request.Until = settings.GetRestore().GetStateAt()
+	request := &historypb.PlanRequest{Project: site.GetProject(), Workspace: site.GetWorkspace(), At: c.until}
+	plan, err := historypb.NewHistoryServiceClient(c.Conn).PlanRestore(ctx, request, client.Waits(backup.SearchLimit))
+	if errs.Is(err, errs.Unimplemented) { // The state is of release 0.4, which had no journal.
+		return nil
 	}
-	found, err := journalpb.NewJournalServiceClient(c.Conn).Find(ctx, request, client.Waits(backup.SearchLimit))
-	if err != nil && !errs.Is(err, errs.Unimplemented) {
-		return fmt.Errorf(`%w; for the last backup without it, run "waypoint restore -project=%s -workspace=%s %s"`,
+	if plan.GetJournalError() != "" {
+		err = errs.New(errs.Conflict, "%s", plan.GetJournalError())
+	}
+	if err != nil {
+		return fmt.Errorf(`%w; for the last backup without the journal, run "waypoint restore -project=%s -workspace=%s %s"`,
 			err, site.GetProject(), site.GetWorkspace(), site.GetCheckpointId())
 	}
-	outcome.JournalLimit = cmp.Or(found.GetFault(), found.GetLimit())
-	if found.GetPoint().GetTakenAt().AsTime().After(site.GetTakenAt().AsTime()) {
-		work.Id = found.GetCheckpointId()
-		work.Point = found.GetPoint()
-		if found.GetExactAt() != nil {
-			outcome.ExactAt = found.GetExactAt().AsTime()
-		}
+	work.Id = plan.CheckpointID()
+	work.Point = plan.GetPoint()
+	outcome.DataAt = plan.GetAt().AsTime()
+	outcome.JournalLimit = plan.GetJournalLimit()
+	if plan.GetExactAt() != nil {
+		outcome.ExactAt = plan.GetExactAt().AsTime()
 	}
 	return nil
 }
