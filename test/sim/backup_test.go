@@ -74,7 +74,14 @@ func takeCheckpointOnce(a *attempt, skipsBroken bool) *checkpointpb.Checkpoint {
 	}
 	a.storage.instants[c.GetId()] = now
 	a.happen("%s: checkpoint %s has %v", a.name, c.GetId(), now.data)
+	wasHeld := source.isHeld
 	a.call(record)
+	if wasHeld && !source.isHeld { // A restore that was committed in between has given up the writes that it replaced.
+		for part, writes := range now.acknowledged {
+			givenUp := writes.without(source.acknowledged[part])
+			now.acknowledged[part] = writes.without(givenUp)
+		}
+	}
 	c = a.tx.Checkpoint(c.GetId())
 	if c.GetKept().GetUndo() {
 		source.restores++

@@ -166,6 +166,7 @@ type site struct {
 	revertedRows content
 	restores     int       // how many checkpoints restores and rollbacks have taken
 	waysBack     []wayBack // the user has deleted nothing that they need
+	past         past
 }
 
 // replacement is the data that a restore, a revert, a rollback, a fork or an import is to leave.
@@ -255,6 +256,7 @@ func (s *site) write(part string, writes content) bool {
 // acknowledge notes that somebody was told of writes.
 func (s *site) acknowledge(part string, writes content) {
 	s.acknowledged[part] = s.acknowledged[part].with(writes)
+	s.past.acknowledged = s.past.acknowledged.with(writes)
 }
 
 // giveUp notes that the user has agreed to lose all of a part but some writes.

@@ -19,12 +19,14 @@ import (
 	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/history"
+	"waypoint/rpc/journal"
 )
 
 // This file follows "waypoint restore": its command, and the jobs of package runner that restore in place.
 
 func historyOf(w *world) (*history.Service, context.Context) {
-	service := history.New(history.Config{State: call.NewState(w.store, nil), Search: w.searchJournal, Now: time.Now})
+	journals := journal.New(journal.Config{Follow: w.followJournal})
+	service := history.New(history.Config{State: call.NewState(w.store, nil), Search: journals.Search, Now: time.Now})
 	return service, call.With(w.ctx, &call.Info{Scope: access.Everything(), Stale: true})
 }
 

@@ -32,6 +32,8 @@ func checkInvariants(w *world) {
 		checkAppsHaveWholeSite(s)
 		checkAcknowledged(s)
 		checkWaysBack(s)
+		s.past.record(s)
+		checkPlans(s)
 	}
 }
 

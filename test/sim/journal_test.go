@@ -1,23 +1,18 @@
 package sim
 
 import (
-	"context"
-	"fmt"
-	"maps"
-	"slices"
 	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backup"
 	"waypoint/internal/bucket/journal"
 )
 
-// This file follows agent/leader/journal and rpc/journal. The bucket loses no entry here, so all are of one chain.
+// This file follows agent/leader/journal. The bucket loses no entry here, so all are of one chain.
 
 // point is an entry of a site's journal, with all data of its time.
 type point struct {
@@ -70,7 +65,7 @@ func addPoint(s *site, ref state.WorkspaceRef) {
 		if r == nil || !w.tx.IsInUse(v) {
 			return
 		}
-		p.Volumes = append(p.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName()})
+		p.Volumes = append(p.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Round: &copiespb.Round{Sequence: 1}})
 		p.data[v.GetName()] = r.files
 	}
 	for _, db := range state.JournaledDatabases(w.tx, ref) {
@@ -84,26 +79,23 @@ func addPoint(s *site, ref state.WorkspaceRef) {
 	w.storage.points = append(w.storage.points, p)
 }
 
-// searchJournal returns the last point up to a time that fits the base before it.
-func (w *world) searchJournal(_ context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time) (*journalpb.Found, error) {
-	var base *checkpointpb.Checkpoint
-	for _, c := range tx.OwnCheckpoints(ref.Project, ref.Workspace) {
-		if c.GetJournal() != nil && c.IsWhole() && !c.GetTakenAt().AsTime().After(until) {
-			base = c
+// followJournal returns the entries from a base up to a time. The sequence number of a point is its index plus one.
+func (w *world) followJournal(base *checkpointpb.Checkpoint, until time.Time) journal.Chain {
+	segment := journal.Segment{BaseID: base.GetId()}
+	chain := journal.Chain{Entries: []journal.Entry{{Name: journal.Name{Segment: segment}}}}
+	for i, p := range w.storage.points {
+		if p.workspace == base.GetWorkspace() && p.at.After(base.GetTakenAt().AsTime()) && !p.at.After(until) {
+			name := journal.Name{Segment: segment, Sequence: uint64(i + 1), Millis: p.at.UnixMilli()}
+			chain.Entries = append(chain.Entries, journal.Entry{Name: name, Entry: p.Entry})
 		}
 	}
-	for i, p := range slices.Backward(w.storage.points) {
-		if base == nil || p.workspace != ref.Workspace || p.at.After(until) || !p.at.After(base.GetTakenAt().AsTime()) {
-			continue
-		}
-		if journal.Misfit(p.Entry, base, base) != "" || (volume != "" && base.Volume(volume) == nil) {
-			continue
-		}
-		found := &journalpb.Point{BaseId: base.GetId(), Entry: fmt.Sprint(i), TakenAt: timestamppb.New(p.at), Databases: p.GetDatabases()}
-		found.ChangedVolumes = slices.Sorted(maps.Keys(p.data))
-		return &journalpb.Found{Point: found, CheckpointId: base.GetId()}, nil
-	}
-	return &journalpb.Found{}, nil
+	return chain
+}
+
+// pointOf returns the point that a search has found.
+func (s *storage) pointOf(found *journalpb.Point) point {
+	name, _ := journal.ParseName(found.GetEntry()) // followJournal has made the name.
+	return s.points[name.Sequence-1]
 }
 
 // dataAtPoint returns what a restore gets from a saved checkpoint and a point, which may be nil.
@@ -115,10 +107,7 @@ func dataAtPoint(a *attempt, c *checkpointpb.Checkpoint, wanted *journalpb.Point
 	if a.tx.Checkpoint(wanted.GetBaseId()).GetJournal() == nil {
 		a.violate("%s needs the journal of backup %s, which has expired", a.name, wanted.GetBaseId())
 	}
-	var index int
-	_, err := fmt.Sscan(wanted.GetEntry(), &index)
-	check(err)
-	for part, writes := range a.storage.points[index].data {
+	for part, writes := range a.storage.pointOf(wanted).data {
 		if _, isRestored := data[part]; isRestored {
 			data[part] = writes
 		}

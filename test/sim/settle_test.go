@@ -150,7 +150,8 @@ func repeatRestoreOf(p *process, s *site, v *copiespb.Volume) {
 	err := try(func() { runPlan(p, request) })
 	isVolume := func(m *checkpointpb.Missing) bool { return m.GetVolume() == v.GetName() }
 	lacksVolume := func(c *checkpointpb.Checkpoint) bool { return slices.ContainsFunc(c.GetMissing(), isVolume) }
-	if errs.Is(err, errs.NotFound) && slices.ContainsFunc(p.tx.Checkpoints(project, s.workspace), lacksVolume) {
+	hasNoBackup := p.tx.IsDisposable(project, s.workspace) || slices.ContainsFunc(p.tx.Checkpoints(project, s.workspace), lacksVolume)
+	if errs.Is(err, errs.NotFound) && hasNoBackup {
 		removeVolume(p, s, v)
 		return
 	}

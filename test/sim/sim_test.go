@@ -97,7 +97,7 @@ func goals() []string {
 		"the restore of a site from the bucket", "the restore of a volume from the bucket", "a restore with force",
 		"the return of a deleted part", "the backup before a restore in steps", "a job after another one",
 		"the end of a database with its backup", "the return of a failed deployment's files",
-		"a restore to a point of the journal",
+		"a restore to a point of the journal", "a plan for a time after a restore", "a plan for a site that is gone",
 	}
 	for _, c := range userCommands() {
 		wanted = append(wanted, "waypoint "+c.name)

@@ -32,6 +32,7 @@ type world struct {
 	*cluster
 	ctx       context.Context
 	random    *rand.Rand
+	questions *rand.Rand // for the oracle, which must not change the course of a run
 	shape     shape
 	machines  []*machine
 	processes []*process
@@ -67,12 +68,13 @@ type options struct {
 // simulate runs the simulation for a seed.
 func simulate(ctx context.Context, seed uint64, o options) result {
 	w := &world{
-		cluster:  newCluster(o.hasTwin),
-		ctx:      ctx,
-		random:   rand.New(rand.NewPCG(seed, 0)),
-		storage:  newStorage(),
-		result:   result{reached: map[string]int{}},
-		isTraced: o.isTraced,
+		cluster:   newCluster(o.hasTwin),
+		ctx:       ctx,
+		random:    rand.New(rand.NewPCG(seed, 0)),
+		questions: rand.New(rand.NewPCG(seed, 1)),
+		storage:   newStorage(),
+		result:    result{reached: map[string]int{}},
+		isTraced:  o.isTraced,
 	}
 	w.shape = shape{volumes: []string{"files", "media"}[:1+w.random.IntN(2)], hasDatabase: w.chance(0.7)}
 	w.shape.hasBucket = w.chance(0.75)
@@ -112,6 +114,9 @@ func (w *world) runUntilEndOf(main *process) {
 			length = shortestRound
 			injectFault(w)
 			visit(w)
+		}
+		for _, s := range w.sites {
+			s.past.record(s) // A visit is no step.
 		}
 		_ = task.Sleep(w.ctx, length) // It only moves the fake clock.
 	}
