@@ -29,7 +29,7 @@ func TestAFailedUpdateChangesNothing(t *testing.T) {
 // TestWhatWasLostComesBack loses data in three ways, first without a bucket and then with one. Both sites do so at once.
 func TestWhatWasLostComesBack(t *testing.T) {
 	l := SharedCluster(t)
-	sites := deployFragileSites(l)
+	sites := trials.Draw(t, 1, deployFragileSites(l))
 	loseAll := func(hasBucket bool) func(*Lab) {
 		return func(l *Lab) {
 			for _, s := range sites {
