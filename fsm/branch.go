@@ -137,13 +137,17 @@ func branchInSteps(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 
 // branchToSnapshot is called when a volume returns to a snapshot outside of an atomic update.
 func branchToSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) {
-	addBranch(o, v.GetProject(), &projectpb.Branch{
+	b := &projectpb.Branch{
 		Workspace: v.GetWorkspace(),
 		JobId:     o.caller.job.GetId(),
 		SourceId:  s.GetId(),
 		SourceAt:  s.GetCreatedAt(),
 		Volumes:   []string{v.GetName()},
-	})
+	}
+	if s.GetOfUpdate() { // These files have never served, and may descend from any earlier state.
+		b.SourceAt = nil
+	}
+	addBranch(o, v.GetProject(), b)
 }
 
 // branchAfterJob records the restores that have no step but their job's end.

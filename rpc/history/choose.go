@@ -149,7 +149,7 @@ func (p chooser) sayDiscarded(e *entry) {
 		return
 	}
 	if b := p.lineageAt(p.now).discarding(e.GetId(), e.time()); b != nil {
-		p.say("Warning: backup %s has data that the restore of %s has discarded. To leave that data out, add -at=0s.",
+		p.say("Warning: backup %s has data that the restore of %s has discarded. For other data, name a time with -at.",
 			e.GetId(), p.timeText(b.GetCreatedAt().AsTime()))
 	}
 }
@@ -163,6 +163,10 @@ func (p chooser) choose(what string, hasTarget func(*entry) bool) (*entry, error
 	case e == nil:
 		p.sayJustAfter(hasTarget)
 		e = p.newest(hasTarget)
+		if e == nil && p.wantsLast { // Nothing is left of the last state, and an older one is better than none.
+			p.until, p.wantsLast = time.Time{}, false
+			e = p.newest(hasTarget)
+		}
 		p.sayDiscarded(e)
 	case !hasTarget(e):
 		return nil, errs.New(errs.NotFound, `backup %s cannot bring back %s%s: see "waypoint backup list"`,
