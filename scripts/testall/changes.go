@@ -46,5 +46,6 @@ func withoutNeedlessRepeats(tests []test, declared []declaration, changed []stri
 
 func (s *suite) isSubject(file string) bool {
 	contains := func(dir string) bool { return strings.HasPrefix(file, dir+"/") }
-	return !strings.HasSuffix(file, "_test.go") && slices.ContainsFunc(s.subjects, contains)
+	isForTests := strings.HasSuffix(file, "_test.go") || strings.HasSuffix(filepath.Dir(file), "test")
+	return !isForTests && slices.ContainsFunc(s.subjects, contains)
 }

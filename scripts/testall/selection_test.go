@@ -62,10 +62,11 @@ func TestOnlyWhatHasChangedIsRepeated(t *testing.T) {
 	a, b, onlyHere := declared[0].in(s), declared[1].in(s), declared[2].in(s)
 	all := []test{a, b, onlyHere}
 	for changed, want := range map[string][]test{
-		"storefront/page.go": {onlyHere},
-		"store/log_test.go":  {onlyHere},
-		"b_test.go":          {b, onlyHere},
-		"store/log/log.go":   all,
+		"storefront/page.go":     {onlyHere},
+		"store/log_test.go":      {onlyHere},
+		"store/storetest/new.go": {onlyHere},
+		"b_test.go":              {b, onlyHere},
+		"store/log/log.go":       all,
 	} {
 		if got := withoutNeedlessRepeats(all, declared, []string{changed}); !slices.Equal(got, want) {
 			t.Errorf("after a change of %s, got %v, want %v", changed, got, want)

@@ -50,7 +50,7 @@ func allSuites() []*suite {
 			flags:    []string{"-p=3", "-parallel=3"},
 			list:     []string{"test/current/list", postgres},
 			wrapper:  []string{"test/current/enter", "env", "WAYPOINT_TEST_POSTGRES=" + postgres},
-			subjects: []string{"database", "runner/databases", "runner/volumes/restic", "internal/bucket/gateway", "test/current"},
+			subjects: []string{"database", "runner/databases", "runner/volumes/restic", "internal/bucket/gateway"},
 		}
 	}
 	kernel := func(version string) *suite {
@@ -61,7 +61,7 @@ func allSuites() []*suite {
 			prepare:  []string{"make", "prepare-kernel"},
 			flags:    []string{"-p=1", fmt.Sprintf("-exec='%s' %s", enter, version)},
 			list:     []string{"test/kernel/list"},
-			subjects: []string{"machine/btrfs", "machine/copies", "internal/sendstream", "test/kernel"},
+			subjects: []string{"machine/btrfs", "machine/copies", "internal/sendstream"},
 		}
 	}
 	hosts := tagged("hosts")
@@ -82,7 +82,7 @@ func allSuites() []*suite {
 			wrapper: []string{"test/current/with-docker"},
 			subjects: []string{
 				"machine/builds", "machine/disk", "machine/docker", "machine/guard", "machine/pause", "machine/pressure",
-				"runner/databases/containers", "runner/engine", "runner/images", "runner/plugin", "runner/standby", "test/current",
+				"runner/databases/containers", "runner/engine", "runner/images", "runner/plugin", "runner/standby",
 			},
 		},
 		kernel("6.1"),
