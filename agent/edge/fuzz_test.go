@@ -214,8 +214,8 @@ func requestsHTTP1() (list [][]byte) {
 }
 
 // requestsHTTP2 returns connections that speak HTTP/2 without TLS.
-func requestsHTTP2(f *testing.F) (list [][]byte) {
-	f.Helper()
+func requestsHTTP2(t testing.TB) (list [][]byte) {
+	t.Helper()
 	for _, contentType := range []string{"text/plain", "application/grpc"} {
 		var b, block bytes.Buffer
 		b.WriteString(http2.ClientPreface)
@@ -237,7 +237,7 @@ func requestsHTTP2(f *testing.F) (list [][]byte) {
 			}
 		}
 		if failed != nil {
-			f.Fatal(failed)
+			t.Fatal(failed)
 		}
 		list = append(list, b.Bytes(), b.Bytes()[:b.Len()/2], append(b.Bytes(), "\x00\x00\x01\x00\x00\x00\x00\x00\x09!"...))
 	}

@@ -37,19 +37,30 @@ func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.
 func (a *answer) WriteHeader(status int) {
+	if status < http.StatusOK {
+		a.writeInformational(status)
+		return
+	}
+	a.begin(status)
+	if a.noIndex {
+		a.Header().Set("X-Robots-Tag", "noindex, nofollow")
+	}
+	if a.last.Load() {
+		a.Header().Set("Connection", "close") // With HTTP/2, the client gets a GOAWAY frame instead.
+	}
+	a.ResponseWriter.WriteHeader(status)
+}
+
+// writeInformational sends a status below 200, after which the proxy clears the header.
+func (a *answer) writeInformational(status int) {
 	if status == http.StatusContinue {
 		return // Package net/http sends this status by itself when the body is read.
 	}
-	if status >= http.StatusOK {
-		a.begin(status)
-		if a.noIndex {
-			a.Header().Set("X-Robots-Tag", "noindex, nofollow")
-		}
-		if a.last.Load() {
-			a.Header().Set("Connection", "close") // With HTTP/2, the client gets a GOAWAY frame instead.
-		}
-	}
+	// If the client leaves, the HTTP/2 server of net/http can read the header after WriteHeader has returned, and a change
+	// would then end the process. The server reads a copy only if it must remove a field such as this one.
+	a.Header()["Content-Length"] = nil
 	a.ResponseWriter.WriteHeader(status)
+	delete(a.Header(), "Content-Length")
 }
 
 // Write implements http.ResponseWriter.
