@@ -74,7 +74,8 @@ func (s *summary) handle(e event) {
 func (s *summary) handleTest(e event) {
 	run := s.running[e.Package]
 	name, _, isSubtest := strings.Cut(e.Test, "/")
-	if !strings.HasPrefix(e.Output, "=== ") {
+	isProgress := strings.HasPrefix(e.Output, "=== ") || strings.HasPrefix(strings.TrimSpace(e.Output), "--- PASS: ")
+	if !isProgress {
 		run.tests[name] = append(run.tests[name], e.Output...)
 	}
 	if isSubtest {
