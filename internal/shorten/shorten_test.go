@@ -1,6 +1,12 @@
 package shorten
 
-import "testing"
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+)
 
 func TestTextIsCutBetweenCharacters(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -17,6 +23,22 @@ func TestTextIsCutBetweenCharacters(t *testing.T) {
 			if got := c.shorten(text, c.limit); got != want {
 				t.Errorf("%s: %q became %q, want %q", name, text, got, want)
 			}
+		}
+	}
+}
+
+func TestAnErrorGetsOnlyWholeLastLines(t *testing.T) {
+	for printed, want := range map[string]string{
+		" \n":            "EOF",
+		"a\nb\r\n\nc\nd": "EOF; its last lines: b | c | d",
+		strings.Repeat("secret", 200) + "\ndisk full\n": "EOF; its last lines: disk full",
+	} {
+		var tail Tail
+		for piece := range slices.Chunk([]byte(printed), 7) {
+			_, _ = tail.Write(piece) // It cannot fail.
+		}
+		if err := tail.Explain(io.EOF); err.Error() != want || !errors.Is(err, io.EOF) {
+			t.Errorf("after %q, the error is %q", printed, err)
 		}
 	}
 }
