@@ -47,7 +47,7 @@ type Settings struct {
 	Manifests *backuppb.Status `protobuf:"bytes,7,opt,name=manifests,proto3" json:"manifests,omitempty"`
 	// recipient is the public key of the identity.
 	Recipient string `protobuf:"bytes,590,opt,name=recipient,proto3" json:"recipient,omitempty"`
-	// manifest_checkpoints has the IDs of the checkpoints that the newest manifest restores.
+	// manifest_checkpoints has the IDs of the checkpoints that the newest manifest restores, and of their last outlines.
 	ManifestCheckpoints []string  `protobuf:"bytes,640,rep,name=manifest_checkpoints,json=manifestCheckpoints,proto3" json:"manifest_checkpoints,omitempty"`
 	Schedule            *Schedule `protobuf:"bytes,900,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// earlier_recipients are the public keys of the identities that an admin has replaced.

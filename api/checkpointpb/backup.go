@@ -16,8 +16,11 @@ func (x *WorkspaceStatus) Trouble() string {
 	return x.GetProblem()
 }
 
-// NewestData returns the time of the data that the bucket would bring back, with the journal. It may be nil.
+// NewestData returns the time of the oldest part that the bucket would bring back, with the journal. It may be nil.
 func (x *WorkspaceStatus) NewestData() *timestamppb.Timestamp {
+	if len(x.GetWithoutJournal()) > 0 {
+		return x.GetRestorableTo()
+	}
 	return cmp.Or(x.GetJournalTo(), x.GetRestorableTo())
 }
 
@@ -34,6 +37,9 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	}
 	if note := x.GetJournalNote(); note != "" && !strings.Contains(x.GetProblem(), note) {
 		notes = append(notes, "The journal does not reach up to now: "+note+".")
+	}
+	if parts := x.GetWithoutJournal(); len(parts) > 0 && x.GetJournalTo() != nil {
+		notes = append(notes, "The journal has later data of all parts but "+strings.Join(parts, ", ")+".")
 	}
 	if x.GetTestOff() {
 		notes = append(notes, "The weekly test is off.")

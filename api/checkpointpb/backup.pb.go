@@ -556,9 +556,11 @@ type WorkspaceStatus struct {
 	// journal_to is how far the journal reaches beyond restorable_to. It is unset if it does not, or if that is unknown.
 	JournalTo *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=journal_to,json=journalTo,proto3" json:"journal_to,omitempty"`
 	// journal_note says why journal_to is unset or does not advance, unless the workspace has no journal.
-	JournalNote   string `protobuf:"bytes,901,opt,name=journal_note,json=journalNote,proto3" json:"journal_note,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JournalNote string `protobuf:"bytes,901,opt,name=journal_note,json=journalNote,proto3" json:"journal_note,omitempty"`
+	// without_journal names the parts that only reach restorable_to. Since release 0.6.
+	WithoutJournal []string `protobuf:"bytes,1000,rep,name=without_journal,json=withoutJournal,proto3" json:"without_journal,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WorkspaceStatus) Reset() {
@@ -687,6 +689,13 @@ func (x *WorkspaceStatus) GetJournalNote() string {
 		return x.JournalNote
 	}
 	return ""
+}
+
+func (x *WorkspaceStatus) GetWithoutJournal() []string {
+	if x != nil {
+		return x.WithoutJournal
+	}
+	return nil
 }
 
 type SetTestRequest struct {
@@ -939,7 +948,7 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\fstored_bytes\x18\x85\a \x01(\x04R\vstoredBytes\x12*\n" +
 	"\x10downloaded_bytes\x18\x86\a \x01(\x04R\x0fdownloadedBytes\x12(\n" +
 	"\x0fjournal_objects\x18\x87\a \x01(\x04R\x0ejournalObjects\x12$\n" +
-	"\rjournal_bytes\x18\x88\a \x01(\x04R\fjournalBytes\"\xff\x03\n" +
+	"\rjournal_bytes\x18\x88\a \x01(\x04R\fjournalBytes\"\xa9\x04\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -956,7 +965,8 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\x12:\n" +
 	"\n" +
 	"journal_to\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\tjournalTo\x12\"\n" +
-	"\fjournal_note\x18\x85\a \x01(\tR\vjournalNote\"Z\n" +
+	"\fjournal_note\x18\x85\a \x01(\tR\vjournalNote\x12(\n" +
+	"\x0fwithout_journal\x18\xe8\a \x03(\tR\x0ewithoutJournal\"Z\n" +
 	"\x0eSetTestRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +

@@ -26,6 +26,27 @@ func (x *Checkpoint) Database(name string) *Database {
 	return nil
 }
 
+// Image returns the image with a name, or nil.
+func (x *Checkpoint) Image(name string) *Image {
+	for _, image := range x.GetImages() {
+		if image.GetName() == name {
+			return image
+		}
+	}
+	return nil
+}
+
+// WithoutJournal names the databases of a saved checkpoint that the journal does not follow. Caches do not count.
+func (x *Checkpoint) WithoutJournal() (parts []string) {
+	for _, db := range x.GetDatabases() {
+		isNeeded := !db.GetRecord().IsFormer() && !db.GetRecord().GetSpec().GetCache()
+		if isNeeded && db.GetLsn() == "" && db.GetRepository() != nil {
+			parts = append(parts, "database "+db.GetName())
+		}
+	}
+	return parts
+}
+
 // Deployments returns the IDs of the deployments that served, by the names of their apps.
 func (x *Checkpoint) Deployments() map[string]string {
 	ids := map[string]string{}

@@ -132,7 +132,14 @@ type Checkpoint struct {
 	// of its workspace, until they are back.
 	Missing []*Missing `protobuf:"bytes,905,rep,name=missing,proto3" json:"missing,omitempty"`
 	// journal is set while the bucket has entries that go on from the checkpoint. The checkpoint is not thinned out then.
-	Journal       *journalpb.Base `protobuf:"bytes,906,opt,name=journal,proto3" json:"journal,omitempty"`
+	Journal *journalpb.Base `protobuf:"bytes,906,opt,name=journal,proto3" json:"journal,omitempty"`
+	// outline is true if the row is no backup. It has the versions and parts that the workspace had at saved_at, and only a
+	// point of the journal has their data. Its taken_at is that of the backup before.
+	Outline bool `protobuf:"varint,1000,opt,name=outline,proto3" json:"outline,omitempty"`
+	// for_job_id names the restore for which another job has made this backup.
+	ForJobId string `protobuf:"bytes,1001,opt,name=for_job_id,json=forJobId,proto3" json:"for_job_id,omitempty"`
+	// was_down is as in waypoint.job.RestoreWork, for a backup from before a restore.
+	WasDown       bool `protobuf:"varint,1002,opt,name=was_down,json=wasDown,proto3" json:"was_down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -347,6 +354,27 @@ func (x *Checkpoint) GetJournal() *journalpb.Base {
 		return x.Journal
 	}
 	return nil
+}
+
+func (x *Checkpoint) GetOutline() bool {
+	if x != nil {
+		return x.Outline
+	}
+	return false
+}
+
+func (x *Checkpoint) GetForJobId() string {
+	if x != nil {
+		return x.ForJobId
+	}
+	return ""
+}
+
+func (x *Checkpoint) GetWasDown() bool {
+	if x != nil {
+		return x.WasDown
+	}
+	return false
 }
 
 // Missing describes a part of a checkpoint whose objects are not all in the bucket.
@@ -1069,7 +1097,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\t\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\t\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1100,7 +1128,11 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x06shrunk\x18\x87\a \x03(\tB\x05\x80\xe1\x18\x80\x10R\x06shrunk\x12.\n" +
 	"\x12precedes_shrinking\x18\x88\a \x01(\bR\x11precedesShrinking\x12>\n" +
 	"\amissing\x18\x89\a \x03(\v2\x1c.waypoint.checkpoint.MissingB\x05\x80\xe1\x18\x80 R\amissing\x121\n" +
-	"\ajournal\x18\x8a\a \x01(\v2\x16.waypoint.journal.BaseR\ajournal\"\x8f\x01\n" +
+	"\ajournal\x18\x8a\a \x01(\v2\x16.waypoint.journal.BaseR\ajournal\x12\x19\n" +
+	"\aoutline\x18\xe8\a \x01(\bR\aoutline\x12\x1d\n" +
+	"\n" +
+	"for_job_id\x18\xe9\a \x01(\tR\bforJobId\x12\x1a\n" +
+	"\bwas_down\x18\xea\a \x01(\bR\awasDown\"\x8f\x01\n" +
 	"\aMissing\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1b\n" +

@@ -104,7 +104,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -285,6 +285,7 @@ type Command struct {
 	//	*Command_CheckpointsAudit
 	//	*Command_JournalBase
 	//	*Command_JournalReport
+	//	*Command_JournalOutline
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
 	//	*Command_MachineReport
@@ -1425,6 +1426,15 @@ func (x *Command) GetJournalReport() *JournalReport {
 	return nil
 }
 
+func (x *Command) GetJournalOutline() *JournalOutline {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_JournalOutline); ok {
+			return x.JournalOutline
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineRegister() *MachineRegister {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineRegister); ok {
@@ -2190,6 +2200,10 @@ type Command_JournalReport struct {
 	JournalReport *JournalReport `protobuf:"bytes,903,opt,name=journal_report,json=journalReport,proto3,oneof"` // 7
 }
 
+type Command_JournalOutline struct {
+	JournalOutline *JournalOutline `protobuf:"bytes,1000,opt,name=journal_outline,json=journalOutline,proto3,oneof"` // 8
+}
+
 type Command_MachineRegister struct {
 	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
 }
@@ -2553,6 +2567,8 @@ func (*Command_CheckpointsAudit) isCommand_Kind() {}
 func (*Command_JournalBase) isCommand_Kind() {}
 
 func (*Command_JournalReport) isCommand_Kind() {}
+
+func (*Command_JournalOutline) isCommand_Kind() {}
 
 func (*Command_MachineRegister) isCommand_Kind() {}
 
@@ -3182,6 +3198,67 @@ func (x *JournalBase) GetBase() *journalpb.Base {
 	return nil
 }
 
+// JournalOutline records the present versions and parts of a workspace for its journal. It is for the leader.
+type JournalOutline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Project       string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,3,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalOutline) Reset() {
+	*x = JournalOutline{}
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalOutline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalOutline) ProtoMessage() {}
+
+func (x *JournalOutline) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalOutline.ProtoReflect.Descriptor instead.
+func (*JournalOutline) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *JournalOutline) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *JournalOutline) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *JournalOutline) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
 // JournalReport records how the journals are going. It is for the leader.
 type JournalReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3195,7 +3272,7 @@ type JournalReport struct {
 
 func (x *JournalReport) Reset() {
 	*x = JournalReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3284,7 @@ func (x *JournalReport) String() string {
 func (*JournalReport) ProtoMessage() {}
 
 func (x *JournalReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3297,7 @@ func (x *JournalReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalReport.ProtoReflect.Descriptor instead.
 func (*JournalReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JournalReport) GetTroubles() []*journalpb.Trouble {
@@ -3249,7 +3326,7 @@ type CheckpointsAudit struct {
 
 func (x *CheckpointsAudit) Reset() {
 	*x = CheckpointsAudit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3338,7 @@ func (x *CheckpointsAudit) String() string {
 func (*CheckpointsAudit) ProtoMessage() {}
 
 func (x *CheckpointsAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3351,7 @@ func (x *CheckpointsAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointsAudit.ProtoReflect.Descriptor instead.
 func (*CheckpointsAudit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CheckpointsAudit) GetFindings() []*CheckpointsAudit_Finding {
@@ -3310,7 +3387,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3399,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3412,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -3431,7 +3508,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3520,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3533,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -3612,7 +3689,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3624,7 +3701,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3637,7 +3714,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -3679,7 +3756,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3768,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3781,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -3736,7 +3813,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3825,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3838,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -3817,7 +3894,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3906,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3919,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -3875,7 +3952,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3964,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3977,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3963,7 +4040,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4052,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4065,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -4017,7 +4094,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4029,7 +4106,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4042,7 +4119,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -4079,7 +4156,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4168,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4181,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -4152,7 +4229,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4241,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4254,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -4198,7 +4275,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4287,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4300,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -4250,7 +4327,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4339,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4352,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -4295,7 +4372,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4384,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4397,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -4347,7 +4424,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4359,7 +4436,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4372,7 +4449,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -4438,7 +4515,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4527,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4540,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -4506,7 +4583,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4595,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4608,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -4571,7 +4648,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4583,7 +4660,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4596,7 +4673,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -4610,7 +4687,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4622,7 +4699,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4635,7 +4712,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -4664,7 +4741,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4753,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4766,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Secret) GetName() string {
@@ -4722,7 +4799,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4811,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4824,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -4761,7 +4838,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4773,7 +4850,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4786,7 +4863,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -4806,7 +4883,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +4895,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +4908,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -4859,7 +4936,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4871,7 +4948,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4884,7 +4961,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4914,7 +4991,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +5003,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5016,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4969,7 +5046,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5058,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5071,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -5034,7 +5111,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5046,7 +5123,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5059,7 +5136,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -5083,7 +5160,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5172,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5185,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -5189,7 +5266,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5278,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5291,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 type NodeUpsert struct {
@@ -5226,7 +5303,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5238,7 +5315,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5251,7 +5328,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -5271,7 +5348,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5360,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5373,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -5322,7 +5399,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5411,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5424,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -5371,7 +5448,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5383,7 +5460,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5396,7 +5473,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -5431,7 +5508,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5520,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5533,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -5485,7 +5562,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5574,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5587,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -5543,7 +5620,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5555,7 +5632,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5568,7 +5645,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -5587,7 +5664,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5676,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5689,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -5632,7 +5709,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5644,7 +5721,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5657,7 +5734,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -5679,7 +5756,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5691,7 +5768,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5704,7 +5781,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -5742,7 +5819,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +5831,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5767,7 +5844,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -5826,7 +5903,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5838,7 +5915,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5851,7 +5928,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5957,7 +6034,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5969,7 +6046,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5982,7 +6059,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -6016,7 +6093,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6028,7 +6105,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6041,7 +6118,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -6061,7 +6138,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6073,7 +6150,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6086,7 +6163,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -6105,7 +6182,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6117,7 +6194,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6130,7 +6207,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -6151,7 +6228,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6163,7 +6240,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6176,7 +6253,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -6204,7 +6281,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6216,7 +6293,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6229,7 +6306,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -6249,7 +6326,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6338,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6351,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -6295,7 +6372,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6307,7 +6384,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6320,7 +6397,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -6349,7 +6426,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6361,7 +6438,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6374,7 +6451,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -6410,7 +6487,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6422,7 +6499,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6435,7 +6512,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -6468,7 +6545,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6480,7 +6557,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6493,7 +6570,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -6515,7 +6592,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6604,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6617,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -6645,7 +6722,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6734,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6747,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -6692,7 +6769,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6781,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6794,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -6750,7 +6827,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6762,7 +6839,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6775,7 +6852,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -6797,7 +6874,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +6886,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +6899,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -6858,7 +6935,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6870,7 +6947,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6883,7 +6960,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6916,7 +6993,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6928,7 +7005,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6941,7 +7018,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6958,7 +7035,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6970,7 +7047,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6983,7 +7060,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -7033,7 +7110,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7122,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7135,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -7091,7 +7168,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7103,7 +7180,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7116,7 +7193,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -7129,7 +7206,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7141,7 +7218,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7154,7 +7231,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -7173,7 +7250,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7185,7 +7262,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7198,7 +7275,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 type BuildCreate struct {
@@ -7210,7 +7287,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7222,7 +7299,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7235,7 +7312,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -7257,7 +7334,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7346,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7359,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -7323,7 +7400,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7412,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7425,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -7380,7 +7457,7 @@ type DeploymentStart struct {
 
 func (x *DeploymentStart) Reset() {
 	*x = DeploymentStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7392,7 +7469,7 @@ func (x *DeploymentStart) String() string {
 func (*DeploymentStart) ProtoMessage() {}
 
 func (x *DeploymentStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7405,7 +7482,7 @@ func (x *DeploymentStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStart.ProtoReflect.Descriptor instead.
 func (*DeploymentStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentStart) GetId() string {
@@ -7453,7 +7530,7 @@ type DeploymentReach struct {
 
 func (x *DeploymentReach) Reset() {
 	*x = DeploymentReach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7465,7 +7542,7 @@ func (x *DeploymentReach) String() string {
 func (*DeploymentReach) ProtoMessage() {}
 
 func (x *DeploymentReach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7478,7 +7555,7 @@ func (x *DeploymentReach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentReach.ProtoReflect.Descriptor instead.
 func (*DeploymentReach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentReach) GetId() string {
@@ -7500,7 +7577,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7589,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7602,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -7566,7 +7643,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7655,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7668,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -7618,7 +7695,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +7707,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +7720,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -7665,7 +7742,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7677,7 +7754,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7690,7 +7767,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7723,7 +7800,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7735,7 +7812,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7748,7 +7825,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7771,7 +7848,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7783,7 +7860,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7796,7 +7873,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7845,7 +7922,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7857,7 +7934,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7870,7 +7947,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7906,7 +7983,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7918,7 +7995,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7931,7 +8008,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -8064,7 +8141,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8076,7 +8153,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8089,7 +8166,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -8109,7 +8186,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8121,7 +8198,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8134,7 +8211,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -8156,7 +8233,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8168,7 +8245,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8181,7 +8258,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -8211,7 +8288,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8223,7 +8300,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8236,7 +8313,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -8267,7 +8344,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8279,7 +8356,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8292,7 +8369,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -8332,7 +8409,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8344,7 +8421,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8357,7 +8434,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -8380,7 +8457,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8469,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8482,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -8455,7 +8532,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8467,7 +8544,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8480,7 +8557,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -8508,7 +8585,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8520,7 +8597,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8533,7 +8610,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -8570,7 +8647,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8582,7 +8659,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8595,7 +8672,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *JobAssign) GetId() string {
@@ -8629,7 +8706,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8718,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8731,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8688,7 +8765,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8700,7 +8777,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8713,7 +8790,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8790,7 +8867,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8802,7 +8879,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8815,7 +8892,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8846,7 +8923,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8858,7 +8935,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8871,7 +8948,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8919,7 +8996,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8931,7 +9008,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8944,7 +9021,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -9000,7 +9077,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9012,7 +9089,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9025,7 +9102,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -9044,7 +9121,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9056,7 +9133,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9069,7 +9146,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -9091,7 +9168,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9103,7 +9180,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9116,7 +9193,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -9150,7 +9227,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9162,7 +9239,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9175,7 +9252,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -9198,7 +9275,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9210,7 +9287,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9223,7 +9300,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -9264,7 +9341,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9276,7 +9353,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9289,7 +9366,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -9319,7 +9396,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9331,7 +9408,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9344,7 +9421,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -9386,7 +9463,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9398,7 +9475,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9411,7 +9488,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -9438,7 +9515,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9450,7 +9527,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9463,7 +9540,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -9484,7 +9561,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9496,7 +9573,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9509,7 +9586,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -9536,7 +9613,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9548,7 +9625,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9561,7 +9638,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -9593,7 +9670,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9605,7 +9682,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9618,7 +9695,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -9675,7 +9752,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9687,7 +9764,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9700,7 +9777,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9735,7 +9812,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9747,7 +9824,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9760,7 +9837,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9789,7 +9866,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9801,7 +9878,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9814,7 +9891,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9854,7 +9931,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9866,7 +9943,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9879,7 +9956,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9933,7 +10010,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9945,7 +10022,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9958,7 +10035,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9977,7 +10054,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9989,7 +10066,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10002,7 +10079,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -10021,7 +10098,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10033,7 +10110,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10046,7 +10123,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -10066,7 +10143,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10078,7 +10155,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10091,7 +10168,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -10111,7 +10188,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10123,7 +10200,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10136,7 +10213,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -10155,7 +10232,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10167,7 +10244,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10180,7 +10257,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -10201,7 +10278,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10213,7 +10290,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10226,7 +10303,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -10254,7 +10331,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10266,7 +10343,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10279,7 +10356,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -10310,7 +10387,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10322,7 +10399,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10335,7 +10412,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -10380,7 +10457,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10392,7 +10469,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10405,7 +10482,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -10454,7 +10531,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10466,7 +10543,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10479,7 +10556,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -10512,7 +10589,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10524,7 +10601,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10537,7 +10614,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *PostReport) GetProject() string {
@@ -10599,7 +10676,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10611,7 +10688,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10624,7 +10701,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -10645,7 +10722,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10657,7 +10734,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10670,7 +10747,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10697,7 +10774,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10709,7 +10786,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10722,7 +10799,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10742,7 +10819,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10754,7 +10831,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10767,7 +10844,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10791,7 +10868,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10803,7 +10880,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10816,7 +10893,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10869,7 +10946,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10881,7 +10958,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10894,7 +10971,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10954,7 +11031,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10966,7 +11043,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10979,7 +11056,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -11034,7 +11111,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11046,7 +11123,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11059,7 +11136,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -11079,7 +11156,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11091,7 +11168,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11104,7 +11181,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *TableRows) GetTable() string {
@@ -11131,7 +11208,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11143,7 +11220,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11156,7 +11233,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -11178,7 +11255,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11190,7 +11267,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11203,7 +11280,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -11230,7 +11307,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11242,7 +11319,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11255,7 +11332,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -11275,7 +11352,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11287,7 +11364,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11300,7 +11377,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -11322,7 +11399,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11334,7 +11411,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11347,7 +11424,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -11378,7 +11455,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11390,7 +11467,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11403,7 +11480,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -11444,7 +11521,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11456,7 +11533,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11469,7 +11546,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *MachineResume) GetName() string {
@@ -11493,7 +11570,7 @@ type PatchStart struct {
 
 func (x *PatchStart) Reset() {
 	*x = PatchStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11505,7 +11582,7 @@ func (x *PatchStart) String() string {
 func (*PatchStart) ProtoMessage() {}
 
 func (x *PatchStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11518,7 +11595,7 @@ func (x *PatchStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
 func (*PatchStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *PatchStart) GetId() string {
@@ -11565,7 +11642,7 @@ type PatchCancel struct {
 
 func (x *PatchCancel) Reset() {
 	*x = PatchCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11577,7 +11654,7 @@ func (x *PatchCancel) String() string {
 func (*PatchCancel) ProtoMessage() {}
 
 func (x *PatchCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11590,7 +11667,7 @@ func (x *PatchCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
 func (*PatchCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 // PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
@@ -11604,7 +11681,7 @@ type PatchAdvance struct {
 
 func (x *PatchAdvance) Reset() {
 	*x = PatchAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11616,7 +11693,7 @@ func (x *PatchAdvance) String() string {
 func (*PatchAdvance) ProtoMessage() {}
 
 func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11629,7 +11706,7 @@ func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
 func (*PatchAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
@@ -11659,7 +11736,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11671,7 +11748,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11684,7 +11761,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11748,7 +11825,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11760,7 +11837,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11773,7 +11850,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11800,7 +11877,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11812,7 +11889,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11825,7 +11902,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11845,7 +11922,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11857,7 +11934,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11870,7 +11947,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11890,7 +11967,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +11979,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +11992,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -11935,7 +12012,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11947,7 +12024,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11960,7 +12037,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11980,7 +12057,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11992,7 +12069,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12005,7 +12082,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -12027,7 +12104,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12039,7 +12116,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12052,7 +12129,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -12080,7 +12157,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12092,7 +12169,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12105,7 +12182,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -12136,7 +12213,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12148,7 +12225,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12161,7 +12238,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -12195,7 +12272,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12207,7 +12284,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12220,7 +12297,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -12240,7 +12317,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12252,7 +12329,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12265,7 +12342,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{164}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -12291,7 +12368,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12303,7 +12380,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12316,7 +12393,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{165}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -12358,7 +12435,7 @@ type BucketReport_Others struct {
 
 func (x *BucketReport_Others) Reset() {
 	*x = BucketReport_Others{}
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12370,7 +12447,7 @@ func (x *BucketReport_Others) String() string {
 func (*BucketReport_Others) ProtoMessage() {}
 
 func (x *BucketReport_Others) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12411,7 +12488,7 @@ type CheckpointsAudit_Finding struct {
 
 func (x *CheckpointsAudit_Finding) Reset() {
 	*x = CheckpointsAudit_Finding{}
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12423,7 +12500,7 @@ func (x *CheckpointsAudit_Finding) String() string {
 func (*CheckpointsAudit_Finding) ProtoMessage() {}
 
 func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12436,7 +12513,7 @@ func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointsAudit_Finding.ProtoReflect.Descriptor instead.
 func (*CheckpointsAudit_Finding) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *CheckpointsAudit_Finding) GetCheckpointId() string {
@@ -12463,7 +12540,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[169]
+	mi := &file_api_commandpb_command_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12475,7 +12552,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[169]
+	mi := &file_api_commandpb_command_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12488,7 +12565,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -12516,7 +12593,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[170]
+	mi := &file_api_commandpb_command_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12528,7 +12605,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[170]
+	mi := &file_api_commandpb_command_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12541,7 +12618,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -12572,7 +12649,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf2T\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc0U\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -12718,7 +12795,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rbucket_report\x18\x84\a \x01(\v2\x1e.waypoint.command.BucketReportH\x00R\fbucketReport\x12R\n" +
 	"\x11checkpoints_audit\x18\x85\a \x01(\v2\".waypoint.command.CheckpointsAuditH\x00R\x10checkpointsAudit\x12C\n" +
 	"\fjournal_base\x18\x86\a \x01(\v2\x1d.waypoint.command.JournalBaseH\x00R\vjournalBase\x12I\n" +
-	"\x0ejournal_report\x18\x87\a \x01(\v2\x1f.waypoint.command.JournalReportH\x00R\rjournalReport\x12O\n" +
+	"\x0ejournal_report\x18\x87\a \x01(\v2\x1f.waypoint.command.JournalReportH\x00R\rjournalReport\x12L\n" +
+	"\x0fjournal_outline\x18\xe8\a \x01(\v2 .waypoint.command.JournalOutlineH\x00R\x0ejournalOutline\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
@@ -12793,7 +12871,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\roriginal_runs\x18\x02 \x01(\bR\foriginalRuns\"^\n" +
 	"\vJournalBase\x12#\n" +
 	"\rcheckpoint_id\x18\x01 \x01(\tR\fcheckpointId\x12*\n" +
-	"\x04base\x18\x02 \x01(\v2\x16.waypoint.journal.BaseR\x04base\"{\n" +
+	"\x04base\x18\x02 \x01(\v2\x16.waypoint.journal.BaseR\x04base\"X\n" +
+	"\x0eJournalOutline\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x03 \x01(\tR\tworkspace\"{\n" +
 	"\rJournalReport\x125\n" +
 	"\btroubles\x18\x01 \x03(\v2\x19.waypoint.journal.TroubleR\btroubles\x123\n" +
 	"\auploads\x18\x02 \x01(\v2\x19.waypoint.journal.UploadsR\auploads\"\xde\x01\n" +
@@ -13476,7 +13558,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 173)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 174)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -13491,618 +13573,620 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*BucketSet)(nil),                       // 10: waypoint.command.BucketSet
 	(*BucketReport)(nil),                    // 11: waypoint.command.BucketReport
 	(*JournalBase)(nil),                     // 12: waypoint.command.JournalBase
-	(*JournalReport)(nil),                   // 13: waypoint.command.JournalReport
-	(*CheckpointsAudit)(nil),                // 14: waypoint.command.CheckpointsAudit
-	(*Result)(nil),                          // 15: waypoint.command.Result
-	(*Rows)(nil),                            // 16: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 17: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 18: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 19: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 20: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 21: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 22: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 23: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 24: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 25: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 26: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 27: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 28: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 29: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 30: waypoint.command.Authority
-	(*CA)(nil),                              // 31: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 32: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 33: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 34: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 35: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 36: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 37: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 38: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 39: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 40: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 41: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 42: waypoint.command.Restore
-	(*Noop)(nil),                            // 43: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 44: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 45: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 46: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 47: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 48: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 49: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 50: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 51: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 52: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 53: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 54: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 55: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 56: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 57: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 58: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 59: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 60: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 61: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 62: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 63: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 64: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 65: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 66: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 67: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 68: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 69: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 70: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 71: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 72: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 73: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 74: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 75: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 76: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 77: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 78: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 79: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 80: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 81: waypoint.command.DeploymentCreate
-	(*DeploymentStart)(nil),                 // 82: waypoint.command.DeploymentStart
-	(*DeploymentReach)(nil),                 // 83: waypoint.command.DeploymentReach
-	(*DeploymentFinish)(nil),                // 84: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 85: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 86: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 87: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 88: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 89: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 90: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 91: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 92: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 93: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 94: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 95: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 96: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 97: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 98: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 99: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 100: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 101: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 102: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 103: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 104: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 105: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 106: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 107: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 108: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 109: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 110: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 111: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 112: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 113: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 114: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 115: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 116: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 117: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 118: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 119: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 120: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 121: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 122: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 123: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 124: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 125: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 126: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 127: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 128: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 129: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 130: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 131: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 132: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 133: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 134: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 135: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 136: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 137: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 138: waypoint.command.LockExpire
-	(*Request)(nil),                         // 139: waypoint.command.Request
-	(*Meta)(nil),                            // 140: waypoint.command.Meta
-	(*Counters)(nil),                        // 141: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 142: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 143: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 144: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 145: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 146: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 147: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 148: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 149: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 150: waypoint.command.MachineResume
-	(*PatchStart)(nil),                      // 151: waypoint.command.PatchStart
-	(*PatchCancel)(nil),                     // 152: waypoint.command.PatchCancel
-	(*PatchAdvance)(nil),                    // 153: waypoint.command.PatchAdvance
-	(*MachineProgress)(nil),                 // 154: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 155: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 156: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 157: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 158: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 159: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 160: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 161: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 162: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 163: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 164: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 165: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 166: waypoint.command.CopiesAdvance
-	(*BucketReport_Others)(nil),             // 167: waypoint.command.BucketReport.Others
-	(*CheckpointsAudit_Finding)(nil),        // 168: waypoint.command.CheckpointsAudit.Finding
-	nil,                                     // 169: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 170: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 171: waypoint.command.RestartGrant.Instance
-	nil,                                     // 172: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 173: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 174: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 175: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 176: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 177: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 178: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 179: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 180: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 181: waypoint.bucket.Schedule
-	(*bucketpb.Audit)(nil),                  // 182: waypoint.bucket.Audit
-	(*journalpb.Base)(nil),                  // 183: waypoint.journal.Base
-	(*journalpb.Trouble)(nil),               // 184: waypoint.journal.Trouble
-	(*journalpb.Uploads)(nil),               // 185: waypoint.journal.Uploads
-	(*errpb.Error)(nil),                     // 186: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 187: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 188: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 189: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 190: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 191: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 192: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 193: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 194: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 195: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 196: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 197: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 198: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 199: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 200: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 201: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 202: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 203: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 204: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 205: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 206: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 207: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 208: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 209: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 210: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 211: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 212: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 213: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 214: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 215: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 216: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 217: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 218: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 219: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 220: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 221: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 222: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 223: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 224: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 225: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 226: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 227: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 228: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 229: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 230: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 231: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 232: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 233: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 234: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 235: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 236: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 237: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 238: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 239: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 240: waypoint.job.Stage
-	(jobpb.State)(0),                        // 241: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 242: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 243: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 244: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 245: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 246: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 247: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 248: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 249: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 250: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 251: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 252: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 253: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 254: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 255: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 256: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 257: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 258: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 259: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 260: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 261: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 262: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 263: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 264: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 265: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 266: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 267: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 268: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 269: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 270: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 271: waypoint.copies.Round
+	(*JournalOutline)(nil),                  // 13: waypoint.command.JournalOutline
+	(*JournalReport)(nil),                   // 14: waypoint.command.JournalReport
+	(*CheckpointsAudit)(nil),                // 15: waypoint.command.CheckpointsAudit
+	(*Result)(nil),                          // 16: waypoint.command.Result
+	(*Rows)(nil),                            // 17: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 18: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 19: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 20: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 21: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 22: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 23: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 24: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 25: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 26: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 27: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 28: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 29: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 30: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 31: waypoint.command.Authority
+	(*CA)(nil),                              // 32: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 33: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 34: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 35: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 36: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 37: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 38: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 39: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 40: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 41: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 42: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 43: waypoint.command.Restore
+	(*Noop)(nil),                            // 44: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 45: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 46: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 47: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 48: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 49: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 50: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 51: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 52: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 53: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 54: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 55: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 56: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 57: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 58: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 59: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 60: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 61: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 62: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 63: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 64: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 65: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 66: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 67: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 68: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 69: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 70: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 71: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 72: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 73: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 74: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 75: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 76: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 77: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 78: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 79: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 80: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 81: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 82: waypoint.command.DeploymentCreate
+	(*DeploymentStart)(nil),                 // 83: waypoint.command.DeploymentStart
+	(*DeploymentReach)(nil),                 // 84: waypoint.command.DeploymentReach
+	(*DeploymentFinish)(nil),                // 85: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 86: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 87: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 88: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 89: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 90: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 91: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 92: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 93: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 94: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 95: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 96: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 97: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 98: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 99: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 100: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 101: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 102: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 103: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 104: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 105: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 106: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 107: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 108: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 109: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 110: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 111: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 112: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 113: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 114: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 115: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 116: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 117: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 118: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 119: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 120: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 121: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 122: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 123: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 124: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 125: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 126: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 127: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 128: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 129: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 130: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 131: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 132: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 133: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 134: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 135: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 136: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 137: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 138: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 139: waypoint.command.LockExpire
+	(*Request)(nil),                         // 140: waypoint.command.Request
+	(*Meta)(nil),                            // 141: waypoint.command.Meta
+	(*Counters)(nil),                        // 142: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 143: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 144: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 145: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 146: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 147: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 148: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 149: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 150: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 151: waypoint.command.MachineResume
+	(*PatchStart)(nil),                      // 152: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 153: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 154: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 155: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 156: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 157: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 158: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 159: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 160: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 161: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 162: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 163: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 164: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 165: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 166: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 167: waypoint.command.CopiesAdvance
+	(*BucketReport_Others)(nil),             // 168: waypoint.command.BucketReport.Others
+	(*CheckpointsAudit_Finding)(nil),        // 169: waypoint.command.CheckpointsAudit.Finding
+	nil,                                     // 170: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 171: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 172: waypoint.command.RestartGrant.Instance
+	nil,                                     // 173: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 174: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 175: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 176: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 177: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 178: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 179: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 180: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 181: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 182: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 183: waypoint.bucket.Audit
+	(*journalpb.Base)(nil),                  // 184: waypoint.journal.Base
+	(*journalpb.Trouble)(nil),               // 185: waypoint.journal.Trouble
+	(*journalpb.Uploads)(nil),               // 186: waypoint.journal.Uploads
+	(*errpb.Error)(nil),                     // 187: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 188: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 189: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 190: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 191: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 192: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 193: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 194: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 195: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 196: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 197: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 198: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 199: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 200: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 201: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 202: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 203: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 204: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 205: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 206: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 207: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 208: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 209: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 210: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 211: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 212: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 213: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 214: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 215: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 216: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 217: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 218: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 219: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 220: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 221: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 222: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 223: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 224: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 225: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 226: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 227: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 228: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 229: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 230: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 231: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 232: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 233: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 234: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 235: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 236: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 237: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 238: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 239: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 240: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 241: waypoint.job.Stage
+	(jobpb.State)(0),                        // 242: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 243: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 244: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 245: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 246: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 247: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 248: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 249: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 250: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 251: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 252: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 253: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 254: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 255: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 256: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 257: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 258: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 259: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 260: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 261: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 262: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 263: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 264: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 265: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 266: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 267: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 268: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 269: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 270: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 271: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 272: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	29,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	43,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	44,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	45,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	46,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	47,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	48,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	49,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	39,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	42,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	38,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	35,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	36,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	32,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	33,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	50,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	51,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	54,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	52,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	53,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	55,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	59,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	60,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	56,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	57,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	72,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	73,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	74,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	76,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	77,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	78,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	61,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	62,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	63,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	64,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	65,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	66,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	67,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	69,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	70,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	71,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	79,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	80,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	81,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	82,  // 45: waypoint.command.Command.deployment_start:type_name -> waypoint.command.DeploymentStart
-	83,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
-	84,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	85,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	88,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	89,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	86,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	87,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	92,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	93,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	90,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	91,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	94,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	95,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	96,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	97,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	98,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	99,  // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	100, // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	101, // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	102, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	103, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	104, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	105, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	106, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	107, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	108, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	123, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	124, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	125, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	126, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	23,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	25,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	28,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	26,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	27,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	135, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	136, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	137, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	138, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	17,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	18,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	20,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	21,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	22,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	19,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	110, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	111, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	112, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	113, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	114, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	109, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	118, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	119, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	120, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	121, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	122, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	127, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	128, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	129, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	130, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	131, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	132, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	133, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	134, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	144, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	40,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	41,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	30,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	44,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	45,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	46,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	47,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	48,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	49,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	50,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	40,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	43,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	39,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	36,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	37,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	33,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	34,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	51,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	52,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	55,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	53,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	54,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	56,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	60,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	61,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	57,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	58,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	73,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	74,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	75,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	77,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	78,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	79,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	62,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	63,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	64,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	65,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	66,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	67,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	68,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	70,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	71,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	72,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	80,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	81,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	82,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	83,  // 45: waypoint.command.Command.deployment_start:type_name -> waypoint.command.DeploymentStart
+	84,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
+	85,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	86,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	89,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	90,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	87,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	88,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	93,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	94,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	91,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	92,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	95,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	96,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	97,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	98,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	99,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	100, // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	101, // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	102, // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	103, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	104, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	105, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	106, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	107, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	108, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	109, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	124, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	125, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	126, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	127, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	24,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	26,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	29,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	27,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	28,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	136, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	137, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	138, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	139, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	18,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	19,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	21,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	22,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	23,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	20,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	111, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	112, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	113, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	114, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	115, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	110, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	119, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	120, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	121, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	122, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	123, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	128, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	129, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	130, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	131, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	132, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	133, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	134, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	135, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	145, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	41,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	42,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
 	11,  // 113: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
-	14,  // 114: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
+	15,  // 114: waypoint.command.Command.checkpoints_audit:type_name -> waypoint.command.CheckpointsAudit
 	12,  // 115: waypoint.command.Command.journal_base:type_name -> waypoint.command.JournalBase
-	13,  // 116: waypoint.command.Command.journal_report:type_name -> waypoint.command.JournalReport
-	145, // 117: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	146, // 118: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	148, // 119: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	149, // 120: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	150, // 121: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	154, // 122: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	151, // 123: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
-	152, // 124: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
-	153, // 125: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
-	155, // 126: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	156, // 127: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	157, // 128: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	158, // 129: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	159, // 130: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	160, // 131: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	161, // 132: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	165, // 133: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	166, // 134: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	164, // 135: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	163, // 136: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	162, // 137: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 138: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	58,  // 139: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 140: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 141: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 142: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 143: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 144: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 145: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 146: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	147, // 147: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	115, // 148: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	116, // 149: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	174, // 150: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	175, // 151: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	176, // 152: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	177, // 153: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	178, // 154: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	179, // 155: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	180, // 156: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	181, // 157: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	182, // 158: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
-	167, // 159: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
-	183, // 160: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
-	184, // 161: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
-	185, // 162: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
-	168, // 163: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
-	186, // 164: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	16,  // 165: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	187, // 166: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	188, // 167: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	189, // 168: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	190, // 169: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	191, // 170: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	192, // 171: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	193, // 172: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	194, // 173: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	195, // 174: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	196, // 175: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	197, // 176: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	198, // 177: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	199, // 178: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	200, // 179: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	201, // 180: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	202, // 181: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	203, // 182: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	204, // 183: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	205, // 184: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	206, // 185: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	174, // 186: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	207, // 187: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	188, // 188: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	188, // 189: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	174, // 190: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	174, // 191: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	208, // 192: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	174, // 193: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	24,  // 194: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	209, // 195: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	210, // 196: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	211, // 197: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	212, // 198: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	213, // 199: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	214, // 200: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	34,  // 201: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	188, // 202: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	31,  // 203: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	31,  // 204: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	31,  // 205: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	31,  // 206: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	215, // 207: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 208: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	31,  // 209: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	37,  // 210: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	214, // 211: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	215, // 212: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	189, // 213: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	198, // 214: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	197, // 215: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	216, // 216: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	217, // 217: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	141, // 218: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	192, // 219: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	193, // 220: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	218, // 221: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	214, // 222: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	188, // 223: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	188, // 224: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	169, // 225: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	214, // 226: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	219, // 227: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	219, // 228: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	220, // 229: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	221, // 230: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	222, // 231: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	223, // 232: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	224, // 233: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	225, // 234: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	226, // 235: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	227, // 236: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	227, // 237: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	68,  // 238: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	228, // 239: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	216, // 240: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	191, // 241: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	174, // 242: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	229, // 243: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	216, // 244: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	222, // 245: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	230, // 246: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	75,  // 247: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	231, // 248: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	192, // 249: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	174, // 250: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	193, // 251: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	194, // 252: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	188, // 253: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	174, // 254: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
-	174, // 255: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	174, // 256: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	174, // 257: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	195, // 258: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	174, // 259: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	232, // 260: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	233, // 261: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	234, // 262: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	170, // 263: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	171, // 264: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	235, // 265: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	215, // 266: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	236, // 267: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	237, // 268: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	174, // 269: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	238, // 270: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	239, // 271: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	174, // 272: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	240, // 273: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	174, // 274: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	241, // 275: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	242, // 276: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	174, // 277: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	243, // 278: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	208, // 279: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	197, // 280: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	208, // 281: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	174, // 282: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	197, // 283: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	208, // 284: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	208, // 285: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	174, // 286: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	244, // 287: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	208, // 288: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	243, // 289: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	245, // 290: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	117, // 291: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	208, // 292: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	215, // 293: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	215, // 294: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	208, // 295: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	208, // 296: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	246, // 297: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	247, // 298: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	198, // 299: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	217, // 300: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	248, // 301: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	201, // 302: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	249, // 303: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	250, // 304: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	215, // 305: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	215, // 306: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	215, // 307: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	215, // 308: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	215, // 309: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	215, // 310: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	251, // 311: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	252, // 312: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	15,  // 313: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	215, // 314: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	208, // 315: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	215, // 316: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	215, // 317: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	143, // 318: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	253, // 319: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	203, // 320: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	188, // 321: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	254, // 322: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	255, // 323: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	172, // 324: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	256, // 325: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	215, // 326: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	205, // 327: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	257, // 328: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	258, // 329: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	259, // 330: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	260, // 331: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	261, // 332: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	262, // 333: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	263, // 334: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	264, // 335: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	174, // 336: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	265, // 337: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	174, // 338: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	266, // 339: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	173, // 340: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	267, // 341: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	268, // 342: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	269, // 343: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	270, // 344: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	271, // 345: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	346, // [346:346] is the sub-list for method output_type
-	346, // [346:346] is the sub-list for method input_type
-	346, // [346:346] is the sub-list for extension type_name
-	346, // [346:346] is the sub-list for extension extendee
-	0,   // [0:346] is the sub-list for field type_name
+	14,  // 116: waypoint.command.Command.journal_report:type_name -> waypoint.command.JournalReport
+	13,  // 117: waypoint.command.Command.journal_outline:type_name -> waypoint.command.JournalOutline
+	146, // 118: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	147, // 119: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	149, // 120: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	150, // 121: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	151, // 122: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	155, // 123: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	152, // 124: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	153, // 125: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	154, // 126: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	156, // 127: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	157, // 128: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	158, // 129: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	159, // 130: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	160, // 131: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	161, // 132: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	162, // 133: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	166, // 134: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	167, // 135: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	165, // 136: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	164, // 137: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	163, // 138: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 139: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	59,  // 140: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 141: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 142: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 143: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 144: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 145: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 146: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 147: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	148, // 148: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	116, // 149: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	117, // 150: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	175, // 151: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	176, // 152: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	177, // 153: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	178, // 154: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	179, // 155: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	180, // 156: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	181, // 157: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	182, // 158: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	183, // 159: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	168, // 160: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
+	184, // 161: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
+	185, // 162: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
+	186, // 163: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
+	169, // 164: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
+	187, // 165: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	17,  // 166: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	188, // 167: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	189, // 168: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	190, // 169: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	191, // 170: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	192, // 171: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	193, // 172: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	194, // 173: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	195, // 174: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	196, // 175: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	197, // 176: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	198, // 177: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	199, // 178: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	200, // 179: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	201, // 180: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	202, // 181: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	203, // 182: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	204, // 183: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	205, // 184: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	206, // 185: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	207, // 186: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	175, // 187: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	208, // 188: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	189, // 189: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	189, // 190: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	175, // 191: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	175, // 192: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	209, // 193: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	175, // 194: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	25,  // 195: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	210, // 196: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	211, // 197: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	212, // 198: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	213, // 199: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	214, // 200: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	215, // 201: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	35,  // 202: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	189, // 203: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	32,  // 204: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	32,  // 205: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	32,  // 206: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	32,  // 207: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	216, // 208: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 209: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	32,  // 210: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	38,  // 211: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	215, // 212: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	216, // 213: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	190, // 214: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	199, // 215: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	198, // 216: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	217, // 217: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	218, // 218: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	142, // 219: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	193, // 220: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	194, // 221: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	219, // 222: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	215, // 223: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	189, // 224: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	189, // 225: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	170, // 226: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	215, // 227: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	220, // 228: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	220, // 229: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	221, // 230: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	222, // 231: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	223, // 232: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	224, // 233: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	225, // 234: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	226, // 235: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	227, // 236: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	228, // 237: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	228, // 238: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	69,  // 239: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	229, // 240: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	217, // 241: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	192, // 242: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	175, // 243: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	230, // 244: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	217, // 245: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	223, // 246: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	231, // 247: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	76,  // 248: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	232, // 249: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	193, // 250: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	175, // 251: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	194, // 252: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	195, // 253: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	189, // 254: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	175, // 255: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
+	175, // 256: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	175, // 257: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	175, // 258: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	196, // 259: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	175, // 260: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	233, // 261: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	234, // 262: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	235, // 263: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	171, // 264: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	172, // 265: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	236, // 266: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	216, // 267: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	237, // 268: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	238, // 269: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	175, // 270: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	239, // 271: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	240, // 272: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	175, // 273: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	241, // 274: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	175, // 275: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	242, // 276: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	243, // 277: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	175, // 278: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	244, // 279: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	209, // 280: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	198, // 281: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	209, // 282: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	175, // 283: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	198, // 284: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	209, // 285: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	209, // 286: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	175, // 287: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	245, // 288: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	209, // 289: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	244, // 290: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	246, // 291: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	118, // 292: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	209, // 293: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	216, // 294: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	216, // 295: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	209, // 296: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	209, // 297: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	247, // 298: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	248, // 299: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	199, // 300: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	218, // 301: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	249, // 302: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	202, // 303: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	250, // 304: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	251, // 305: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	216, // 306: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	216, // 307: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	216, // 308: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	216, // 309: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	216, // 310: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	216, // 311: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	252, // 312: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	253, // 313: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	16,  // 314: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	216, // 315: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	209, // 316: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	216, // 317: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	216, // 318: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	144, // 319: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	254, // 320: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	204, // 321: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	189, // 322: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	255, // 323: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	256, // 324: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	173, // 325: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	257, // 326: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	216, // 327: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	206, // 328: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	258, // 329: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	259, // 330: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	260, // 331: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	261, // 332: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	262, // 333: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	263, // 334: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	264, // 335: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	265, // 336: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	175, // 337: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	266, // 338: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	175, // 339: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	267, // 340: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	174, // 341: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	268, // 342: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	269, // 343: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	270, // 344: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	271, // 345: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	272, // 346: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	347, // [347:347] is the sub-list for method output_type
+	347, // [347:347] is the sub-list for method input_type
+	347, // [347:347] is the sub-list for extension type_name
+	347, // [347:347] is the sub-list for extension extendee
+	0,   // [0:347] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -14227,6 +14311,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CheckpointsAudit)(nil),
 		(*Command_JournalBase)(nil),
 		(*Command_JournalReport)(nil),
+		(*Command_JournalOutline)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
 		(*Command_MachineReport)(nil),
@@ -14261,21 +14346,21 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[54].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[66].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[55].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[67].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[121].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[122].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   173,
+			NumMessages:   174,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

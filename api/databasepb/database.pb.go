@@ -377,7 +377,9 @@ type Spec struct {
 	// blocked_by is the ID of a job that upgrades the database. While that job runs, the members admit no clients.
 	BlockedBy string `protobuf:"bytes,731,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	// upgrade_of is the name of the database whose upgrade has made this one.
-	UpgradeOf     string `protobuf:"bytes,732,opt,name=upgrade_of,json=upgradeOf,proto3" json:"upgrade_of,omitempty"`
+	UpgradeOf string `protobuf:"bytes,732,opt,name=upgrade_of,json=upgradeOf,proto3" json:"upgrade_of,omitempty"`
+	// cache is true if apps can do without the data, which is flushed when their other data goes back. Since release 0.6.
+	Cache         bool `protobuf:"varint,1000,opt,name=cache,proto3" json:"cache,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,6 +552,13 @@ func (x *Spec) GetUpgradeOf() string {
 		return x.UpgradeOf
 	}
 	return ""
+}
+
+func (x *Spec) GetCache() bool {
+	if x != nil {
+		return x.Cache
+	}
+	return false
 }
 
 // Login is how apps log in, if the project file says so.
@@ -2366,7 +2375,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\x83\b\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\x9a\b\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2400,7 +2409,8 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
 	"blocked_by\x18\xdb\x05 \x01(\tR\tblockedBy\x12\x1e\n" +
 	"\n" +
-	"upgrade_of\x18\xdc\x05 \x01(\tR\tupgradeOf\x1a=\n" +
+	"upgrade_of\x18\xdc\x05 \x01(\tR\tupgradeOf\x12\x15\n" +
+	"\x05cache\x18\xe8\a \x01(\bR\x05cache\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +

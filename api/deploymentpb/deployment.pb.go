@@ -1367,7 +1367,9 @@ type Deployment struct {
 	// of its service, the command is not started again. Since node version 6.
 	EarlyFailures uint32 `protobuf:"varint,800,opt,name=early_failures,json=earlyFailures,proto3" json:"early_failures,omitempty"`
 	// way_back is set if the deployment's job has asked for one. Since node version 7.
-	WayBack       *WayBack `protobuf:"bytes,910,opt,name=way_back,json=wayBack,proto3" json:"way_back,omitempty"`
+	WayBack *WayBack `protobuf:"bytes,910,opt,name=way_back,json=wayBack,proto3" json:"way_back,omitempty"`
+	// started_at is when the job has called StartDeployment, if it has. Since node version 8.
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1664,6 +1666,13 @@ func (x *Deployment) GetEarlyFailures() uint32 {
 func (x *Deployment) GetWayBack() *WayBack {
 	if x != nil {
 		return x.WayBack
+	}
+	return nil
+}
+
+func (x *Deployment) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
 	}
 	return nil
 }
@@ -6110,7 +6119,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xf6\f\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xb2\r\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -6157,7 +6166,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\x12+\n" +
 	"\x11used_memory_bytes\x18\xbf\x04 \x01(\x04R\x0fusedMemoryBytes\x12&\n" +
 	"\x0eearly_failures\x18\xa0\x06 \x01(\rR\rearlyFailures\x128\n" +
-	"\bway_back\x18\x8e\a \x01(\v2\x1c.waypoint.deployment.WayBackR\awayBack\"\x84\x02\n" +
+	"\bway_back\x18\x8e\a \x01(\v2\x1c.waypoint.deployment.WayBackR\awayBack\x12:\n" +
+	"\n" +
+	"started_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\"\x84\x02\n" +
 	"\aWayBack\x12P\n" +
 	"\tsnapshots\x18\x01 \x03(\v2+.waypoint.deployment.WayBack.SnapshotsEntryB\x05\x80\xe1\x18\x80\x02R\tsnapshots\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
@@ -6792,152 +6803,153 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	20,  // 35: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
 	1,   // 36: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
 	18,  // 37: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
-	75,  // 38: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
-	78,  // 39: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
-	80,  // 40: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 41: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	78,  // 42: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	77,  // 43: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	22,  // 44: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 45: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	77,  // 46: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 47: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	80,  // 48: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	80,  // 49: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	26,  // 50: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	78,  // 51: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 52: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	77,  // 53: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 54: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 55: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	78,  // 56: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 57: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	79,  // 58: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	77,  // 59: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 60: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	81,  // 61: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	78,  // 62: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 63: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	78,  // 64: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	78,  // 65: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	30,  // 66: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 67: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	78,  // 68: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	29,  // 69: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	26,  // 70: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	78,  // 71: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	78,  // 72: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	77,  // 73: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 74: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 75: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 76: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 77: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 78: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 79: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 80: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	77,  // 81: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 82: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	77,  // 83: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 84: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	77,  // 85: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 86: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 87: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	25,  // 88: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	24,  // 89: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	39,  // 90: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	22,  // 91: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 92: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	19,  // 93: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 94: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	17,  // 95: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 96: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 97: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 98: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 99: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 100: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	17,  // 101: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 102: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 103: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	77,  // 104: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	17,  // 105: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	77,  // 106: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 107: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	27,  // 108: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 109: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	27,  // 110: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	77,  // 111: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	27,  // 112: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	77,  // 113: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	28,  // 114: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	77,  // 115: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	77,  // 116: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 117: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	17,  // 118: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	27,  // 119: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	17,  // 120: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	76,  // 121: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
-	62,  // 122: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	26,  // 123: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	23,  // 124: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	78,  // 125: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	78,  // 126: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	61,  // 127: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	68,  // 128: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	66,  // 129: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	64,  // 130: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	65,  // 131: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 132: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	78,  // 133: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	77,  // 134: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	78,  // 135: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	67,  // 136: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	67,  // 137: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	77,  // 138: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	77,  // 139: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 140: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 141: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 142: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	31,  // 143: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	33,  // 144: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	35,  // 145: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	37,  // 146: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	40,  // 147: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	42,  // 148: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
-	44,  // 149: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	46,  // 150: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	48,  // 151: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	50,  // 152: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	52,  // 153: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	54,  // 154: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	56,  // 155: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	58,  // 156: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	60,  // 157: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	73,  // 158: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	71,  // 159: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	69,  // 160: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	32,  // 161: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	34,  // 162: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	36,  // 163: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	38,  // 164: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	41,  // 165: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	43,  // 166: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
-	45,  // 167: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	47,  // 168: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	49,  // 169: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	51,  // 170: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	53,  // 171: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	55,  // 172: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	57,  // 173: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	59,  // 174: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	63,  // 175: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	74,  // 176: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	72,  // 177: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	70,  // 178: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	161, // [161:179] is the sub-list for method output_type
-	143, // [143:161] is the sub-list for method input_type
-	143, // [143:143] is the sub-list for extension type_name
-	143, // [143:143] is the sub-list for extension extendee
-	0,   // [0:143] is the sub-list for field type_name
+	78,  // 38: waypoint.deployment.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	75,  // 39: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
+	78,  // 40: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
+	80,  // 41: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 42: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	78,  // 43: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	77,  // 44: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	22,  // 45: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 46: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	77,  // 47: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 48: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	80,  // 49: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	80,  // 50: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	26,  // 51: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	78,  // 52: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 53: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	77,  // 54: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 55: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 56: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	78,  // 57: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 58: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	79,  // 59: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	77,  // 60: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 61: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	81,  // 62: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	78,  // 63: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 64: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	78,  // 65: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	78,  // 66: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	30,  // 67: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 68: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	78,  // 69: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	29,  // 70: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	26,  // 71: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	78,  // 72: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	78,  // 73: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	77,  // 74: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 75: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 76: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 77: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 78: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 79: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 80: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 81: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	77,  // 82: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 83: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	77,  // 84: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 85: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	77,  // 86: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 87: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 88: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	25,  // 89: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	24,  // 90: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	39,  // 91: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	22,  // 92: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 93: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	19,  // 94: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 95: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	17,  // 96: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 97: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 98: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 99: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 100: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 101: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	17,  // 102: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 103: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 104: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	77,  // 105: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	17,  // 106: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	77,  // 107: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 108: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	27,  // 109: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 110: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	27,  // 111: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	77,  // 112: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	27,  // 113: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	77,  // 114: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	28,  // 115: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	77,  // 116: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	77,  // 117: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 118: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	17,  // 119: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	27,  // 120: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	17,  // 121: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	76,  // 122: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	62,  // 123: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	26,  // 124: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	23,  // 125: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	78,  // 126: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	78,  // 127: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	61,  // 128: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	68,  // 129: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	66,  // 130: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	64,  // 131: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	65,  // 132: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 133: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	78,  // 134: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	77,  // 135: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	78,  // 136: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	67,  // 137: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	67,  // 138: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	77,  // 139: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	77,  // 140: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 141: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 142: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 143: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	31,  // 144: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	33,  // 145: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	35,  // 146: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	37,  // 147: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	40,  // 148: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	42,  // 149: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
+	44,  // 150: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	46,  // 151: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	48,  // 152: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	50,  // 153: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	52,  // 154: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	54,  // 155: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	56,  // 156: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	58,  // 157: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	60,  // 158: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	73,  // 159: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	71,  // 160: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	69,  // 161: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	32,  // 162: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	34,  // 163: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	36,  // 164: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	38,  // 165: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	41,  // 166: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	43,  // 167: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
+	45,  // 168: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	47,  // 169: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	49,  // 170: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	51,  // 171: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	53,  // 172: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	55,  // 173: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	57,  // 174: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	59,  // 175: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	63,  // 176: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	74,  // 177: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	72,  // 178: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	70,  // 179: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	162, // [162:180] is the sub-list for method output_type
+	144, // [144:162] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }

@@ -57,7 +57,9 @@ type Backup struct {
 	// gone is true if the bucket has lost objects of the backup.
 	Gone bool `protobuf:"varint,16,opt,name=gone,proto3" json:"gone,omitempty"`
 	// restored_to is the time to which the following restore has gone. Since node version 8.
-	RestoredTo    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
+	RestoredTo *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
+	// undo is the request that undoes the following restore. It is unset if there is none. Since release 0.6.
+	Undo          *PlanRequest `protobuf:"bytes,18,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +209,13 @@ func (x *Backup) GetGone() bool {
 func (x *Backup) GetRestoredTo() *timestamppb.Timestamp {
 	if x != nil {
 		return x.RestoredTo
+	}
+	return nil
+}
+
+func (x *Backup) GetUndo() *PlanRequest {
+	if x != nil {
+		return x.Undo
 	}
 	return nil
 }
@@ -476,7 +485,14 @@ type PlanRequest struct {
 	// online lets the apps of a workspace's copy reach the outside. Servers before release 0.6 always do.
 	Online bool `protobuf:"varint,15,opt,name=online,proto3" json:"online,omitempty"`
 	// in_bucket chooses only among the backups in the bucket. It takes a point of the journal only for a workspace that is gone.
-	InBucket      bool `protobuf:"varint,16,opt,name=in_bucket,json=inBucket,proto3" json:"in_bucket,omitempty"`
+	InBucket bool `protobuf:"varint,16,opt,name=in_bucket,json=inBucket,proto3" json:"in_bucket,omitempty"`
+	// host is the machine on which a plain or a lost volume comes back.
+	Host string `protobuf:"bytes,17,opt,name=host,proto3" json:"host,omitempty"`
+	// image and from are as in waypoint.job.DatabaseWork, for the copy of a database.
+	Image string `protobuf:"bytes,18,opt,name=image,proto3" json:"image,omitempty"`
+	From  string `protobuf:"bytes,19,opt,name=from,proto3" json:"from,omitempty"`
+	// revision is 1 if the caller can run the jobs of release 0.6.
+	Revision      uint32 `protobuf:"varint,20,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -623,6 +639,34 @@ func (x *PlanRequest) GetInBucket() bool {
 	return false
 }
 
+func (x *PlanRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetRevision() uint32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
 // Plan says what a restore would do now. Its texts are for display.
 type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -639,11 +683,11 @@ type Plan struct {
 	Jobs []*jobpb.Spec `protobuf:"bytes,6,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// done says what has happened once all jobs have succeeded.
 	Done string `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
-	// undo is the command that returns to the present state, if no job makes a backup with the reason REASON_RESTORE.
+	// undo is the command that returns to the present state, unless a job makes a backup that has the undo.
 	Undo string `protobuf:"bytes,8,opt,name=undo,proto3" json:"undo,omitempty"`
 	// force_advice says what force would do differently. It is empty if that would not help after a failure.
 	ForceAdvice string `protobuf:"bytes,9,opt,name=force_advice,json=forceAdvice,proto3" json:"force_advice,omitempty"`
-	// point is set if the data comes from the journal. Backup then has its time, and the ID of the one with its releases.
+	// point is set if the data comes from the journal. Backup then has its time, and the ID of a backup beside it.
 	Point *journalpb.Point `protobuf:"bytes,10,opt,name=point,proto3" json:"point,omitempty"`
 	// todo is set if apps stay down after the jobs. It says what the user must do then.
 	Todo string `protobuf:"bytes,11,opt,name=todo,proto3" json:"todo,omitempty"`
@@ -654,8 +698,8 @@ type Plan struct {
 	JournalError string `protobuf:"bytes,14,opt,name=journal_error,json=journalError,proto3" json:"journal_error,omitempty"`
 	// exact_at is the time of the last state up to the point that is of one instant.
 	ExactAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=exact_at,json=exactAt,proto3" json:"exact_at,omitempty"`
-	// in_bucket repeats that of the request, which older servers ignore.
-	InBucket      bool `protobuf:"varint,16,opt,name=in_bucket,json=inBucket,proto3" json:"in_bucket,omitempty"`
+	// revision is 1. Servers without it have ignored all fields of the request from online on.
+	Revision      uint32 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -795,11 +839,11 @@ func (x *Plan) GetExactAt() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *Plan) GetInBucket() bool {
+func (x *Plan) GetRevision() uint32 {
 	if x != nil {
-		return x.InBucket
+		return x.Revision
 	}
-	return false
+	return 0
 }
 
 // Result is what "waypoint restore -json" prints.
@@ -869,7 +913,7 @@ var File_api_historypb_history_proto protoreflect.FileDescriptor
 
 const file_api_historypb_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x04\n" +
+	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12/\n" +
@@ -890,7 +934,8 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x06target\x18\x0f \x01(\tR\x06target\x12\x12\n" +
 	"\x04gone\x18\x10 \x01(\bR\x04gone\x12;\n" +
 	"\vrestored_to\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"restoredTo\"Q\n" +
+	"restoredTo\x121\n" +
+	"\x04undo\x18\x12 \x01(\v2\x1d.waypoint.history.PlanRequestR\x04undo\"Q\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\aread_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06readAt\"\x88\x01\n" +
@@ -906,7 +951,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\aListing\x12A\n" +
 	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\xd0\x03\n" +
+	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\xb8\x04\n" +
 	"\vPlanRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x0e\n" +
@@ -926,7 +971,11 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\vzone_offset\x18\x0e \x01(\x05R\n" +
 	"zoneOffset\x12\x16\n" +
 	"\x06online\x18\x0f \x01(\bR\x06online\x12\x1b\n" +
-	"\tin_bucket\x18\x10 \x01(\bR\binBucket\"\xa7\x04\n" +
+	"\tin_bucket\x18\x10 \x01(\bR\binBucket\x12\x12\n" +
+	"\x04host\x18\x11 \x01(\tR\x04host\x12\x1b\n" +
+	"\x05image\x18\x12 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x19\n" +
+	"\x04from\x18\x13 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04from\x12\x1a\n" +
+	"\brevision\x18\x14 \x01(\rR\brevision\"\xa6\x04\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -943,8 +992,8 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x04risk\x18\f \x01(\tR\x04risk\x12#\n" +
 	"\rjournal_limit\x18\r \x01(\tR\fjournalLimit\x12#\n" +
 	"\rjournal_error\x18\x0e \x01(\tR\fjournalError\x125\n" +
-	"\bexact_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\aexactAt\x12\x1b\n" +
-	"\tin_bucket\x18\x10 \x01(\bR\binBucket\"a\n" +
+	"\bexact_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\aexactAt\x12\x1a\n" +
+	"\brevision\x18\x10 \x01(\rR\brevision\"a\n" +
 	"\x06Result\x12*\n" +
 	"\x04plan\x18\x01 \x01(\v2\x16.waypoint.history.PlanR\x04plan\x12\x17\n" +
 	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x12\n" +
@@ -990,26 +1039,27 @@ var file_api_historypb_history_proto_depIdxs = []int32{
 	10, // 2: waypoint.history.Backup.apps:type_name -> waypoint.checkpoint.App
 	1,  // 3: waypoint.history.Backup.volumes:type_name -> waypoint.history.Volume
 	8,  // 4: waypoint.history.Backup.restored_to:type_name -> google.protobuf.Timestamp
-	8,  // 5: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
-	0,  // 6: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
-	11, // 7: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
-	0,  // 8: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
-	8,  // 9: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
-	0,  // 10: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
-	8,  // 11: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
-	12, // 12: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
-	13, // 13: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
-	8,  // 14: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
-	6,  // 15: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
-	2,  // 16: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
-	5,  // 17: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
-	3,  // 18: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
-	6,  // 19: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
-	18, // [18:20] is the sub-list for method output_type
-	16, // [16:18] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	5,  // 5: waypoint.history.Backup.undo:type_name -> waypoint.history.PlanRequest
+	8,  // 6: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
+	0,  // 7: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
+	11, // 8: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
+	0,  // 9: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
+	8,  // 10: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 11: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
+	8,  // 12: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
+	12, // 13: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
+	13, // 14: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
+	8,  // 15: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
+	6,  // 16: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
+	2,  // 17: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
+	5,  // 18: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
+	3,  // 19: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
+	6,  // 20: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
+	19, // [19:21] is the sub-list for method output_type
+	17, // [17:19] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_api_historypb_history_proto_init() }

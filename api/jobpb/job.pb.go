@@ -51,63 +51,65 @@ const (
 	Operation_OPERATION_VOLUME_REPLACE    Operation = 811 // replace its files by those that a user sends; since node version 6
 	Operation_OPERATION_DATABASE_RESTORE  Operation = 15  // create a database from the backups of another one
 	Operation_OPERATION_DATABASE_DESTROY  Operation = 16
-	Operation_OPERATION_DATABASE_REPLACE  Operation = 230 // put another database in the place of one
-	Operation_OPERATION_DATABASE_REPAIR   Operation = 260 // give a database a member on each machine that should have one; needs no project file
-	Operation_OPERATION_DATABASE_UPGRADE  Operation = 730 // copy a database to a newer major version, and replace it; since node version 6
-	Operation_OPERATION_MACHINE           Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
-	Operation_OPERATION_EVACUATE          Operation = 915 // start the apps of a lost machine elsewhere; without a project, made by the cluster; since node version 7
-	Operation_OPERATION_VOLUME_PLACE      Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
-	Operation_OPERATION_INIT              Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
-	Operation_OPERATION_WORKSPACE_FORK    Operation = 300 // give a new workspace copies of the data and configuration of another one; needs no project file
-	Operation_OPERATION_WORKSPACE_DESTROY Operation = 301 // remove all that a workspace has, data too; needs no project file
-	Operation_OPERATION_WORKSPACE_PART    Operation = 430 // on one machine, fork the volume named, or else remove what the workspace has left; made by those two jobs
-	Operation_OPERATION_WORKSPACE_BACKUP  Operation = 610 // take a checkpoint of a workspace, and save it in the cluster's bucket; since node version 6
-	Operation_OPERATION_WORKSPACE_RESTORE Operation = 630 // bring back the data and the apps of a saved checkpoint; needs no project file; since node version 6
-	Operation_OPERATION_REVERT            Operation = 700 // undo an atomic update whose job has ended before its commit; made by the cluster; since node version 6
-	Operation_OPERATION_OUTDATED          Operation = 750 // ask registries about the images that serve in a workspace; since node version 6
-	Operation_OPERATION_UPDATE            Operation = 751 // deploy the newest builds of their tags from recipes, atomically; since node version 6
-	Operation_OPERATION_VOLUME_CREATE     Operation = 860 // make empty volumes with copies; needs no project file; since node version 6
-	Operation_OPERATION_DATA_ROLLBACK     Operation = 720 // return the releases and the data of a workspace to a kept checkpoint; since node version 6
+	Operation_OPERATION_DATABASE_REPLACE  Operation = 230  // put another database in the place of one
+	Operation_OPERATION_DATABASE_REPAIR   Operation = 260  // give a database a member on each machine that should have one; needs no project file
+	Operation_OPERATION_DATABASE_UPGRADE  Operation = 730  // copy a database to a newer major version, and replace it; since node version 6
+	Operation_OPERATION_MACHINE           Operation = 261  // move the swarm's instances off a machine or onto it; without a project, made by the cluster
+	Operation_OPERATION_EVACUATE          Operation = 915  // start the apps of a lost machine elsewhere; without a project, made by the cluster; since node version 7
+	Operation_OPERATION_VOLUME_PLACE      Operation = 270  // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
+	Operation_OPERATION_INIT              Operation = 290  // check the project's files as "waypoint init" does, and end with a report; changes nothing
+	Operation_OPERATION_WORKSPACE_FORK    Operation = 300  // give a new workspace copies of the data and configuration of another one; needs no project file
+	Operation_OPERATION_WORKSPACE_DESTROY Operation = 301  // remove all that a workspace has, data too; needs no project file
+	Operation_OPERATION_WORKSPACE_PART    Operation = 430  // on one machine, fork the volume named, or else remove what the workspace has left; made by those two jobs
+	Operation_OPERATION_WORKSPACE_BACKUP  Operation = 610  // take a checkpoint of a workspace, and save it in the cluster's bucket; since node version 6
+	Operation_OPERATION_WORKSPACE_RESTORE Operation = 630  // bring back the data and the apps of a saved checkpoint; needs no project file; since node version 6
+	Operation_OPERATION_REVERT            Operation = 700  // undo an atomic update whose job has ended before its commit; made by the cluster; since node version 6
+	Operation_OPERATION_OUTDATED          Operation = 750  // ask registries about the images that serve in a workspace; since node version 6
+	Operation_OPERATION_UPDATE            Operation = 751  // deploy the newest builds of their tags from recipes, atomically; since node version 6
+	Operation_OPERATION_VOLUME_CREATE     Operation = 860  // make empty volumes with copies; needs no project file; since node version 6
+	Operation_OPERATION_DATA_ROLLBACK     Operation = 720  // return the releases and the data of a workspace to a kept checkpoint; since node version 6
+	Operation_OPERATION_REDEPLOY          Operation = 1000 // deploy the recorded versions of the apps that have lost their swarm or a volume; since node version 8
 )
 
 // Enum value maps for Operation.
 var (
 	Operation_name = map[int32]string{
-		0:   "OPERATION_UNSPECIFIED",
-		1:   "OPERATION_NOOP",
-		2:   "OPERATION_BUILD",
-		3:   "OPERATION_DEPLOY",
-		4:   "OPERATION_RELEASE",
-		5:   "OPERATION_UP",
-		6:   "OPERATION_DESTROY",
-		7:   "OPERATION_ROLLBACK",
-		8:   "OPERATION_RESTORE",
-		9:   "OPERATION_SCALE",
-		10:  "OPERATION_SWARM",
-		11:  "OPERATION_VOLUME_BACKUP",
-		12:  "OPERATION_VOLUME_TEST",
-		13:  "OPERATION_VOLUME_RESTORE",
-		810: "OPERATION_VOLUME_FILES",
-		811: "OPERATION_VOLUME_REPLACE",
-		15:  "OPERATION_DATABASE_RESTORE",
-		16:  "OPERATION_DATABASE_DESTROY",
-		230: "OPERATION_DATABASE_REPLACE",
-		260: "OPERATION_DATABASE_REPAIR",
-		730: "OPERATION_DATABASE_UPGRADE",
-		261: "OPERATION_MACHINE",
-		915: "OPERATION_EVACUATE",
-		270: "OPERATION_VOLUME_PLACE",
-		290: "OPERATION_INIT",
-		300: "OPERATION_WORKSPACE_FORK",
-		301: "OPERATION_WORKSPACE_DESTROY",
-		430: "OPERATION_WORKSPACE_PART",
-		610: "OPERATION_WORKSPACE_BACKUP",
-		630: "OPERATION_WORKSPACE_RESTORE",
-		700: "OPERATION_REVERT",
-		750: "OPERATION_OUTDATED",
-		751: "OPERATION_UPDATE",
-		860: "OPERATION_VOLUME_CREATE",
-		720: "OPERATION_DATA_ROLLBACK",
+		0:    "OPERATION_UNSPECIFIED",
+		1:    "OPERATION_NOOP",
+		2:    "OPERATION_BUILD",
+		3:    "OPERATION_DEPLOY",
+		4:    "OPERATION_RELEASE",
+		5:    "OPERATION_UP",
+		6:    "OPERATION_DESTROY",
+		7:    "OPERATION_ROLLBACK",
+		8:    "OPERATION_RESTORE",
+		9:    "OPERATION_SCALE",
+		10:   "OPERATION_SWARM",
+		11:   "OPERATION_VOLUME_BACKUP",
+		12:   "OPERATION_VOLUME_TEST",
+		13:   "OPERATION_VOLUME_RESTORE",
+		810:  "OPERATION_VOLUME_FILES",
+		811:  "OPERATION_VOLUME_REPLACE",
+		15:   "OPERATION_DATABASE_RESTORE",
+		16:   "OPERATION_DATABASE_DESTROY",
+		230:  "OPERATION_DATABASE_REPLACE",
+		260:  "OPERATION_DATABASE_REPAIR",
+		730:  "OPERATION_DATABASE_UPGRADE",
+		261:  "OPERATION_MACHINE",
+		915:  "OPERATION_EVACUATE",
+		270:  "OPERATION_VOLUME_PLACE",
+		290:  "OPERATION_INIT",
+		300:  "OPERATION_WORKSPACE_FORK",
+		301:  "OPERATION_WORKSPACE_DESTROY",
+		430:  "OPERATION_WORKSPACE_PART",
+		610:  "OPERATION_WORKSPACE_BACKUP",
+		630:  "OPERATION_WORKSPACE_RESTORE",
+		700:  "OPERATION_REVERT",
+		750:  "OPERATION_OUTDATED",
+		751:  "OPERATION_UPDATE",
+		860:  "OPERATION_VOLUME_CREATE",
+		720:  "OPERATION_DATA_ROLLBACK",
+		1000: "OPERATION_REDEPLOY",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":       0,
@@ -145,6 +147,7 @@ var (
 		"OPERATION_UPDATE":            751,
 		"OPERATION_VOLUME_CREATE":     860,
 		"OPERATION_DATA_ROLLBACK":     720,
+		"OPERATION_REDEPLOY":          1000,
 	}
 )
 
@@ -1049,7 +1052,9 @@ type RestoreWork struct {
 	// recreates is true if the workspace no longer has the part. No app has to stop for it then.
 	Recreates bool `protobuf:"varint,6,opt,name=recreates,proto3" json:"recreates,omitempty"`
 	// force goes on although the present state cannot be saved, or an app does not start.
-	Force         bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	// was_down is true if an app did not work before the restore, so that its undo needs force. Since node version 8.
+	WasDown       bool `protobuf:"varint,8,opt,name=was_down,json=wasDown,proto3" json:"was_down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1129,6 +1134,13 @@ func (x *RestoreWork) GetRecreates() bool {
 func (x *RestoreWork) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *RestoreWork) GetWasDown() bool {
+	if x != nil {
+		return x.WasDown
 	}
 	return false
 }
@@ -1416,7 +1428,9 @@ type CheckpointWork struct {
 	// keeps_present lets a restore that replaces a workspace take a kept checkpoint first.
 	KeepsPresent bool `protobuf:"varint,902,opt,name=keeps_present,json=keepsPresent,proto3" json:"keeps_present,omitempty"`
 	// point takes the place of the checkpoint's data. The checkpoint then only provides the releases.
-	Point         *journalpb.Point `protobuf:"bytes,903,opt,name=point,proto3" json:"point,omitempty"`
+	Point *journalpb.Point `protobuf:"bytes,903,opt,name=point,proto3" json:"point,omitempty"`
+	// saves_present takes the place of keeps_present if only the bucket can keep all present data. Since node version 8.
+	SavesPresent  bool `protobuf:"varint,1000,opt,name=saves_present,json=savesPresent,proto3" json:"saves_present,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1533,6 +1547,13 @@ func (x *CheckpointWork) GetPoint() *journalpb.Point {
 		return x.Point
 	}
 	return nil
+}
+
+func (x *CheckpointWork) GetSavesPresent() bool {
+	if x != nil {
+		return x.SavesPresent
+	}
+	return false
 }
 
 // ForkWork says what a job copies into its workspace.
@@ -3128,7 +3149,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\von_machines\x18\x02 \x01(\bR\n" +
 	"onMachines\x12\x17\n" +
 	"\acopy_of\x18\x03 \x01(\tR\x06copyOf\x12\x1d\n" +
-	"\x06target\x18\x04 \x01(\tB\x05\xf8\xe0\x18\xb0\"R\x06target\"\xdf\x01\n" +
+	"\x06target\x18\x04 \x01(\tB\x05\xf8\xe0\x18\xb0\"R\x06target\"\xfa\x01\n" +
 	"\vRestoreWork\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x1f\n" +
@@ -3137,7 +3158,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\tsource_id\x18\x04 \x01(\tR\bsourceId\x12*\n" +
 	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
 	"\trecreates\x18\x06 \x01(\bR\trecreates\x12\x14\n" +
-	"\x05force\x18\a \x01(\bR\x05force\"g\n" +
+	"\x05force\x18\a \x01(\bR\x05force\x12\x19\n" +
+	"\bwas_down\x18\b \x01(\bR\awasDown\"g\n" +
 	"\n" +
 	"ImportWork\x12\x1d\n" +
 	"\x06source\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x04R\x06source\x12:\n" +
@@ -3161,7 +3183,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\ato_path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06toPath\x12\x1b\n" +
 	"\tto_volume\x18\x02 \x01(\tR\btoVolume\x12\x16\n" +
 	"\x06delete\x18\x03 \x01(\bR\x06delete\x12%\n" +
-	"\x0eneeds_snapshot\x18\x04 \x01(\bR\rneedsSnapshot\"\x94\x04\n" +
+	"\x0eneeds_snapshot\x18\x04 \x01(\bR\rneedsSnapshot\"\xba\x04\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -3175,7 +3197,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\arestore\x18\x84\a \x01(\v2\x19.waypoint.job.RestoreWorkR\arestore\x12\x15\n" +
 	"\x05exact\x18\x85\a \x01(\bR\x05exact\x12$\n" +
 	"\rkeeps_present\x18\x86\a \x01(\bR\fkeepsPresent\x12.\n" +
-	"\x05point\x18\x87\a \x01(\v2\x17.waypoint.journal.PointR\x05point\"b\n" +
+	"\x05point\x18\x87\a \x01(\v2\x17.waypoint.journal.PointR\x05point\x12$\n" +
+	"\rsaves_present\x18\xe8\a \x01(\bR\fsavesPresent\"b\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -3323,7 +3346,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xbb\a\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xd4\a\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -3360,7 +3383,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x12OPERATION_OUTDATED\x10\xee\x05\x12\x15\n" +
 	"\x10OPERATION_UPDATE\x10\xef\x05\x12\x1c\n" +
 	"\x17OPERATION_VOLUME_CREATE\x10\xdc\x06\x12\x1c\n" +
-	"\x17OPERATION_DATA_ROLLBACK\x10\xd0\x05*~\n" +
+	"\x17OPERATION_DATA_ROLLBACK\x10\xd0\x05\x12\x17\n" +
+	"\x12OPERATION_REDEPLOY\x10\xe8\a*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +

@@ -61,7 +61,7 @@ func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRI
 
 // HasParts reports whether the job may submit parts.
 func (x *Spec) HasParts() bool {
-	return x.has(hasParts) || x.GetCheckpoint().GetRestore().GetFromBucket()
+	return x.has(hasParts) || x.RestoreMode().ReadsBucket()
 }
 
 // IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.
@@ -101,3 +101,6 @@ func (x *Spec) PlacesVolumes() bool { return x.GetOperation() == Operation_OPERA
 func (x *Spec) RestoresWorkspace() bool {
 	return x.GetOperation() == Operation_OPERATION_WORKSPACE_RESTORE
 }
+
+// Redeploys reports whether the job deploys the recorded versions of apps that were lost with their machines.
+func (x *Spec) Redeploys() bool { return x.GetOperation() == Operation_OPERATION_REDEPLOY }

@@ -39,6 +39,7 @@ var operationTraits = map[Operation]traits{
 
 	Operation_OPERATION_DATA_ROLLBACK: changesVersion | keepsCheckpoint,
 	Operation_OPERATION_UPDATE:        changesVersion | keepsCheckpoint,
+	Operation_OPERATION_REDEPLOY:      changesVersion,
 	Operation_OPERATION_OUTDATED:      leavesInstances | sharesWorkspace,
 
 	Operation_OPERATION_DATABASE_RESTORE: aboutDatabase,

@@ -24,7 +24,7 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 		operations string // that get the answer
 	}{
 		{"Deploys", (*Spec).Deploys, true, "deploy, up"},
-		{"ChangesVersion", (*Spec).ChangesVersion, true, "deploy, release, up, rollback, data rollback, update"},
+		{"ChangesVersion", (*Spec).ChangesVersion, true, "deploy, release, up, rollback, data rollback, update, redeploy"},
 		{"ReadsProjectFile", (*Spec).ReadsProjectFile, true, "build, deploy, release, up, init"},
 		{"IsRepeatable", (*Spec).IsRepeatable, true, "noop, build, workspace fork, workspace destroy, workspace restore"},
 		{"IsExclusive", (*Spec).IsExclusive, false, "noop, volume place, init, workspace part, outdated, volume files, evacuate"},

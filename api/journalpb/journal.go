@@ -30,3 +30,13 @@ func PositionOf(positions []*Position, id string) *Position {
 
 // Changes reports whether a volume has other files at the point than in its base. The point may be nil.
 func (x *Point) Changes(volume string) bool { return slices.Contains(x.GetChangedVolumes(), volume) }
+
+// JoinOf returns nil unless the files that a volume has at the point begin empty. The point may be nil.
+func (x *Point) JoinOf(volume string) *Join {
+	for _, join := range x.GetJoins() {
+		if join.GetName() == volume {
+			return join
+		}
+	}
+	return nil
+}

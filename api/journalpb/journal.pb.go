@@ -36,15 +36,17 @@ type Entry struct {
 	Chain uint64 `protobuf:"varint,2,opt,name=chain,proto3" json:"chain,omitempty"`
 	// deployments has the IDs of those that served, by the names of their apps.
 	Deployments map[string]string `protobuf:"bytes,3,rep,name=deployments,proto3" json:"deployments,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// volumes are sorted by name, and are the same in all entries of a chain.
+	// volumes are sorted by name. Before node version 8, they are the same in all entries of a chain.
 	Volumes   []*Volume   `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Databases []*Position `protobuf:"bytes,5,rep,name=databases,proto3" json:"databases,omitempty"`
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
 	Inexact []string `protobuf:"bytes,6,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	// gap says for display why no entry was written from gap_since until this one, although data may have changed. Without a
 	// gap, the workspace was idle. Release 0.5 has noted no gaps.
-	Gap           string                 `protobuf:"bytes,7,opt,name=gap,proto3" json:"gap,omitempty"`
-	GapSince      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=gap_since,json=gapSince,proto3" json:"gap_since,omitempty"`
+	Gap      string                 `protobuf:"bytes,7,opt,name=gap,proto3" json:"gap,omitempty"`
+	GapSince *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=gap_since,json=gapSince,proto3" json:"gap_since,omitempty"`
+	// outline_id names the outline with the entry's versions and parts. It is empty if a backup has them, or nothing does.
+	OutlineId     string `protobuf:"bytes,9,opt,name=outline_id,json=outlineId,proto3" json:"outline_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -135,12 +137,20 @@ func (x *Entry) GetGapSince() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Entry) GetOutlineId() string {
+	if x != nil {
+		return x.OutlineId
+	}
+	return ""
+}
+
 // Volume is the change of a volume with copies from one entry to the next.
 type Volume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// parent is the round of the entry before. In the first entry of a chain, it equals round.
+	// parent is the round of the entry before. In the first entry of a chain, it equals round. It is unset if the volume
+	// joins the chain, and the stream then has all of its files.
 	Parent        *copiespb.Round `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
 	Round         *copiespb.Round `protobuf:"bytes,4,opt,name=round,proto3" json:"round,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -357,8 +367,10 @@ type Point struct {
 	ChangedVolumes []string    `protobuf:"bytes,4,rep,name=changed_volumes,json=changedVolumes,proto3" json:"changed_volumes,omitempty"`
 	Databases      []*Position `protobuf:"bytes,5,rep,name=databases,proto3" json:"databases,omitempty"`
 	Inexact        []string    `protobuf:"bytes,6,rep,name=inexact,proto3" json:"inexact,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// joins has the volumes whose files begin empty, and not with those of the base. Since node version 8.
+	Joins         []*Join `protobuf:"bytes,7,rep,name=joins,proto3" json:"joins,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Point) Reset() {
@@ -433,6 +445,74 @@ func (x *Point) GetInexact() []string {
 	return nil
 }
 
+func (x *Point) GetJoins() []*Join {
+	if x != nil {
+		return x.Joins
+	}
+	return nil
+}
+
+// Join names the entry with which a volume has last joined a chain.
+type Join struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Join) Reset() {
+	*x = Join{}
+	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Join) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Join) ProtoMessage() {}
+
+func (x *Join) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Join.ProtoReflect.Descriptor instead.
+func (*Join) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Join) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Join) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Join) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 // Trouble says that the journal of a workspace needs a new base, or has long stood still.
 type Trouble struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -440,7 +520,7 @@ type Trouble struct {
 	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	// base_due_at is when the journal wants a backup. A backup from after that time has answered the wish.
 	BaseDueAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=base_due_at,json=baseDueAt,proto3" json:"base_due_at,omitempty"`
-	// problem says why no entry has been written since stalled_at.
+	// problem says why no data from after stalled_at can be restored.
 	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	StalledAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=stalled_at,json=stalledAt,proto3" json:"stalled_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -449,7 +529,7 @@ type Trouble struct {
 
 func (x *Trouble) Reset() {
 	*x = Trouble{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	mi := &file_api_journalpb_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +541,7 @@ func (x *Trouble) String() string {
 func (*Trouble) ProtoMessage() {}
 
 func (x *Trouble) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	mi := &file_api_journalpb_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +554,7 @@ func (x *Trouble) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trouble.ProtoReflect.Descriptor instead.
 func (*Trouble) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{5}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Trouble) GetProject() string {
@@ -525,7 +605,7 @@ type Uploads struct {
 
 func (x *Uploads) Reset() {
 	*x = Uploads{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[6]
+	mi := &file_api_journalpb_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +617,7 @@ func (x *Uploads) String() string {
 func (*Uploads) ProtoMessage() {}
 
 func (x *Uploads) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[6]
+	mi := &file_api_journalpb_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +630,7 @@ func (x *Uploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Uploads.ProtoReflect.Descriptor instead.
 func (*Uploads) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{6}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Uploads) GetDay() *timestamppb.Timestamp {
@@ -590,7 +670,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[7]
+	mi := &file_api_journalpb_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -602,7 +682,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[7]
+	mi := &file_api_journalpb_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -615,7 +695,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{7}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Progress) GetProject() string {
@@ -650,7 +730,7 @@ var File_api_journalpb_journal_proto protoreflect.FileDescriptor
 
 const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
+	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x03\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05chain\x18\x02 \x01(\x04R\x05chain\x12J\n" +
@@ -659,7 +739,9 @@ const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\tdatabases\x18\x05 \x03(\v2\x1a.waypoint.journal.PositionR\tdatabases\x12\x18\n" +
 	"\ainexact\x18\x06 \x03(\tR\ainexact\x12\x17\n" +
 	"\x03gap\x18\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x127\n" +
-	"\tgap_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bgapSince\x1a>\n" +
+	"\tgap_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bgapSince\x12\x1d\n" +
+	"\n" +
+	"outline_id\x18\t \x01(\tR\toutlineId\x1a>\n" +
 	"\x10DeploymentsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x01\n" +
@@ -678,7 +760,7 @@ const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\x04Base\x12\x16\n" +
 	"\x06folder\x18\x01 \x01(\tR\x06folder\x12\x18\n" +
 	"\asegment\x18\x02 \x01(\tR\asegment\x12\x14\n" +
-	"\x05chain\x18\x03 \x01(\x04R\x05chain\"\x84\x02\n" +
+	"\x05chain\x18\x03 \x01(\x04R\x05chain\"\xb9\x02\n" +
 	"\x05Point\x12\x17\n" +
 	"\abase_id\x18\x01 \x01(\tR\x06baseId\x12\x14\n" +
 	"\x05entry\x18\x02 \x01(\tR\x05entry\x125\n" +
@@ -686,7 +768,12 @@ const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\x0fchanged_volumes\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\bR\x0echangedVolumes\x12?\n" +
 	"\tdatabases\x18\x05 \x03(\v2\x1a.waypoint.journal.PositionB\x05\x80\xe1\x18\x80\bR\tdatabases\x12$\n" +
 	"\ainexact\x18\x06 \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x10R\ainexact\"\xd9\x01\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x10R\ainexact\x123\n" +
+	"\x05joins\x18\a \x03(\v2\x16.waypoint.journal.JoinB\x05\x80\xe1\x18\x80\bR\x05joins\"F\n" +
+	"\x04Join\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xd9\x01\n" +
 	"\aTrouble\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12:\n" +
@@ -716,39 +803,41 @@ func file_api_journalpb_journal_proto_rawDescGZIP() []byte {
 	return file_api_journalpb_journal_proto_rawDescData
 }
 
-var file_api_journalpb_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_api_journalpb_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_journalpb_journal_proto_goTypes = []any{
 	(*Entry)(nil),                 // 0: waypoint.journal.Entry
 	(*Volume)(nil),                // 1: waypoint.journal.Volume
 	(*Position)(nil),              // 2: waypoint.journal.Position
 	(*Base)(nil),                  // 3: waypoint.journal.Base
 	(*Point)(nil),                 // 4: waypoint.journal.Point
-	(*Trouble)(nil),               // 5: waypoint.journal.Trouble
-	(*Uploads)(nil),               // 6: waypoint.journal.Uploads
-	(*Progress)(nil),              // 7: waypoint.journal.Progress
-	nil,                           // 8: waypoint.journal.Entry.DeploymentsEntry
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*copiespb.Round)(nil),        // 10: waypoint.copies.Round
+	(*Join)(nil),                  // 5: waypoint.journal.Join
+	(*Trouble)(nil),               // 6: waypoint.journal.Trouble
+	(*Uploads)(nil),               // 7: waypoint.journal.Uploads
+	(*Progress)(nil),              // 8: waypoint.journal.Progress
+	nil,                           // 9: waypoint.journal.Entry.DeploymentsEntry
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*copiespb.Round)(nil),        // 11: waypoint.copies.Round
 }
 var file_api_journalpb_journal_proto_depIdxs = []int32{
-	8,  // 0: waypoint.journal.Entry.deployments:type_name -> waypoint.journal.Entry.DeploymentsEntry
+	9,  // 0: waypoint.journal.Entry.deployments:type_name -> waypoint.journal.Entry.DeploymentsEntry
 	1,  // 1: waypoint.journal.Entry.volumes:type_name -> waypoint.journal.Volume
 	2,  // 2: waypoint.journal.Entry.databases:type_name -> waypoint.journal.Position
-	9,  // 3: waypoint.journal.Entry.gap_since:type_name -> google.protobuf.Timestamp
-	10, // 4: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
-	10, // 5: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
-	9,  // 6: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
-	9,  // 7: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
+	10, // 3: waypoint.journal.Entry.gap_since:type_name -> google.protobuf.Timestamp
+	11, // 4: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
+	11, // 5: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
+	10, // 6: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
+	10, // 7: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
 	2,  // 8: waypoint.journal.Point.databases:type_name -> waypoint.journal.Position
-	9,  // 9: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
-	9,  // 10: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
-	9,  // 11: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
-	9,  // 12: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	5,  // 9: waypoint.journal.Point.joins:type_name -> waypoint.journal.Join
+	10, // 10: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
+	10, // 11: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
+	10, // 12: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
+	10, // 13: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_journalpb_journal_proto_init() }
@@ -762,7 +851,7 @@ func file_api_journalpb_journal_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_journalpb_journal_proto_rawDesc), len(file_api_journalpb_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

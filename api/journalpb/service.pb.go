@@ -125,7 +125,7 @@ type Found struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// point is unset if the journal has nothing newer than a backup.
 	Point *Point `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
-	// checkpoint_id names the saved checkpoint that has the releases of the point. That is usually its base.
+	// checkpoint_id names the saved checkpoint or the outline that has the releases of the point. That is usually its base.
 	CheckpointId string `protobuf:"bytes,2,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
 	// exact_at is the time of the last state up to the point that is of one instant. It is unset if there is none.
 	ExactAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=exact_at,json=exactAt,proto3" json:"exact_at,omitempty"`

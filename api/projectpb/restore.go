@@ -42,7 +42,7 @@ func nameData(databases, volumes []string) string {
 
 // Advice says why apps of the workspace are down during an unfinished restore, and which command goes on.
 func (x *Restore) Advice(project string) string {
-	command := fmt.Sprintf("waypoint backup restore -project=%s -workspace=%s", project, x.GetWorkspace())
+	command := fmt.Sprintf("waypoint restore -project=%s -workspace=%s", project, x.GetWorkspace())
 	if lacking := x.Lacking(); lacking != "" {
 		return fmt.Sprintf("the backup lacks %s, so the apps with that data stay down: "+
 			`to start them without it, run "%s -start-empty"`, lacking, command)

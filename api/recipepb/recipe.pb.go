@@ -15,6 +15,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	apppb "waypoint/api/apppb"
+	checkpointpb "waypoint/api/checkpointpb"
 	deploymentpb "waypoint/api/deploymentpb"
 	_ "waypoint/api/policypb"
 )
@@ -50,8 +51,12 @@ type Recipe struct {
 	Confined bool `protobuf:"varint,11,opt,name=confined,proto3" json:"confined,omitempty"`
 	Limited  bool `protobuf:"varint,12,opt,name=limited,proto3" json:"limited,omitempty"`
 	// sealed is the encoded Content, which only runners decode. It is neither in requests nor in answers.
-	Sealed        []byte               `protobuf:"bytes,13,opt,name=sealed,proto3" json:"sealed,omitempty"`
-	Origin        *deploymentpb.Origin `protobuf:"bytes,740,opt,name=origin,proto3" json:"origin,omitempty"`
+	Sealed []byte               `protobuf:"bytes,13,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Origin *deploymentpb.Origin `protobuf:"bytes,740,opt,name=origin,proto3" json:"origin,omitempty"`
+	// saved_image is set if the deployment's job has saved the image in saved_folder of the cluster's bucket. Since node
+	// version 8.
+	SavedImage    *checkpointpb.Image `protobuf:"bytes,1000,opt,name=saved_image,json=savedImage,proto3" json:"saved_image,omitempty"`
+	SavedFolder   string              `protobuf:"bytes,1001,opt,name=saved_folder,json=savedFolder,proto3" json:"saved_folder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -184,11 +189,25 @@ func (x *Recipe) GetOrigin() *deploymentpb.Origin {
 	return nil
 }
 
+func (x *Recipe) GetSavedImage() *checkpointpb.Image {
+	if x != nil {
+		return x.SavedImage
+	}
+	return nil
+}
+
+func (x *Recipe) GetSavedFolder() string {
+	if x != nil {
+		return x.SavedFolder
+	}
+	return ""
+}
+
 // PutRequest stores the recipe of a deployment, or updates it. The image of a recipe never changes.
 type PutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	// Of the recipe, only id, image, source_image, origin and left_out are read.
+	// Of the recipe, only id, image, source_image, origin, left_out and saved_image are read.
 	Recipe        *Recipe `protobuf:"bytes,2,opt,name=recipe,proto3" json:"recipe,omitempty"`
 	Content       []byte  `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -463,7 +482,7 @@ var File_api_recipepb_recipe_proto protoreflect.FileDescriptor
 
 const file_api_recipepb_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\xb4\x03\n" +
+	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\x96\x04\n" +
 	"\x06Recipe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
@@ -480,7 +499,10 @@ const file_api_recipepb_recipe_proto_rawDesc = "" +
 	"\bconfined\x18\v \x01(\bR\bconfined\x12\x18\n" +
 	"\alimited\x18\f \x01(\bR\alimited\x12\x1c\n" +
 	"\x06sealed\x18\r \x01(\fB\x04\xf8\xe0\x18\x01R\x06sealed\x124\n" +
-	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\"\x91\x01\n" +
+	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\x12<\n" +
+	"\vsaved_image\x18\xe8\a \x01(\v2\x1a.waypoint.checkpoint.ImageR\n" +
+	"savedImage\x12\"\n" +
+	"\fsaved_folder\x18\xe9\a \x01(\tR\vsavedFolder\"\x91\x01\n" +
 	"\n" +
 	"PutRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12/\n" +
@@ -526,25 +548,27 @@ var file_api_recipepb_recipe_proto_goTypes = []any{
 	(*OpenResponse)(nil),        // 6: waypoint.recipe.OpenResponse
 	(*apppb.Ref)(nil),           // 7: waypoint.app.Ref
 	(*deploymentpb.Origin)(nil), // 8: waypoint.deployment.Origin
-	(*deploymentpb.Fence)(nil),  // 9: waypoint.deployment.Fence
+	(*checkpointpb.Image)(nil),  // 9: waypoint.checkpoint.Image
+	(*deploymentpb.Fence)(nil),  // 10: waypoint.deployment.Fence
 }
 var file_api_recipepb_recipe_proto_depIdxs = []int32{
-	7, // 0: waypoint.recipe.Recipe.app:type_name -> waypoint.app.Ref
-	8, // 1: waypoint.recipe.Recipe.origin:type_name -> waypoint.deployment.Origin
-	9, // 2: waypoint.recipe.PutRequest.fence:type_name -> waypoint.deployment.Fence
-	0, // 3: waypoint.recipe.PutRequest.recipe:type_name -> waypoint.recipe.Recipe
-	0, // 4: waypoint.recipe.ListResponse.recipes:type_name -> waypoint.recipe.Recipe
-	1, // 5: waypoint.recipe.RecipeService.Put:input_type -> waypoint.recipe.PutRequest
-	3, // 6: waypoint.recipe.RecipeService.List:input_type -> waypoint.recipe.ListRequest
-	5, // 7: waypoint.recipe.RecipeService.Open:input_type -> waypoint.recipe.OpenRequest
-	2, // 8: waypoint.recipe.RecipeService.Put:output_type -> waypoint.recipe.PutResponse
-	4, // 9: waypoint.recipe.RecipeService.List:output_type -> waypoint.recipe.ListResponse
-	6, // 10: waypoint.recipe.RecipeService.Open:output_type -> waypoint.recipe.OpenResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	7,  // 0: waypoint.recipe.Recipe.app:type_name -> waypoint.app.Ref
+	8,  // 1: waypoint.recipe.Recipe.origin:type_name -> waypoint.deployment.Origin
+	9,  // 2: waypoint.recipe.Recipe.saved_image:type_name -> waypoint.checkpoint.Image
+	10, // 3: waypoint.recipe.PutRequest.fence:type_name -> waypoint.deployment.Fence
+	0,  // 4: waypoint.recipe.PutRequest.recipe:type_name -> waypoint.recipe.Recipe
+	0,  // 5: waypoint.recipe.ListResponse.recipes:type_name -> waypoint.recipe.Recipe
+	1,  // 6: waypoint.recipe.RecipeService.Put:input_type -> waypoint.recipe.PutRequest
+	3,  // 7: waypoint.recipe.RecipeService.List:input_type -> waypoint.recipe.ListRequest
+	5,  // 8: waypoint.recipe.RecipeService.Open:input_type -> waypoint.recipe.OpenRequest
+	2,  // 9: waypoint.recipe.RecipeService.Put:output_type -> waypoint.recipe.PutResponse
+	4,  // 10: waypoint.recipe.RecipeService.List:output_type -> waypoint.recipe.ListResponse
+	6,  // 11: waypoint.recipe.RecipeService.Open:output_type -> waypoint.recipe.OpenResponse
+	9,  // [9:12] is the sub-list for method output_type
+	6,  // [6:9] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_api_recipepb_recipe_proto_init() }

@@ -2019,6 +2019,7 @@ type Registration struct {
 	UnguardedHosts      []string               `protobuf:"bytes,565,rep,name=unguarded_hosts,json=unguardedHosts,proto3" json:"unguarded_hosts,omitempty"`                 // for a confined job: the machines without rules for confined containers, sorted
 	NeedsCheckpoint     bool                   `protobuf:"varint,720,opt,name=needs_checkpoint,json=needsCheckpoint,proto3" json:"needs_checkpoint,omitempty"`             // the workspace has data, and the servers keep checkpoints
 	RecordsStarts       bool                   `protobuf:"varint,930,opt,name=records_starts,json=recordsStarts,proto3" json:"records_starts,omitempty"`                   // false: some server has a release before 0.5, and lacks StartDeployment
+	SavesImages         bool                   `protobuf:"varint,1000,opt,name=saves_images,json=savesImages,proto3" json:"saves_images,omitempty"`                        // the job saves the images of new versions in the cluster's bucket
 	KeptImages          []string               `protobuf:"bytes,721,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`                             // of the apps in the workspace's kept checkpoints
 	Offline             bool                   `protobuf:"varint,650,opt,name=offline,proto3" json:"offline,omitempty"`                                                    // the job's containers must reach nothing outside of their workspace
 	OnlyMarkedValues    bool                   `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`        // see waypoint.deployment.Deployment; also for the project's variables
@@ -2191,6 +2192,13 @@ func (x *Registration) GetNeedsCheckpoint() bool {
 func (x *Registration) GetRecordsStarts() bool {
 	if x != nil {
 		return x.RecordsStarts
+	}
+	return false
+}
+
+func (x *Registration) GetSavesImages() bool {
+	if x != nil {
+		return x.SavesImages
 	}
 	return false
 }
@@ -2803,7 +2811,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\n" +
 	"\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
@@ -2827,7 +2835,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\tforbidden\x18\xb0\x04 \x03(\tR\tforbidden\x12(\n" +
 	"\x0funguarded_hosts\x18\xb5\x04 \x03(\tR\x0eunguardedHosts\x12*\n" +
 	"\x10needs_checkpoint\x18\xd0\x05 \x01(\bR\x0fneedsCheckpoint\x12&\n" +
-	"\x0erecords_starts\x18\xa2\a \x01(\bR\rrecordsStarts\x12 \n" +
+	"\x0erecords_starts\x18\xa2\a \x01(\bR\rrecordsStarts\x12\"\n" +
+	"\fsaves_images\x18\xe8\a \x01(\bR\vsavesImages\x12 \n" +
 	"\vkept_images\x18\xd1\x05 \x03(\tR\n" +
 	"keptImages\x12\x19\n" +
 	"\aoffline\x18\x8a\x05 \x01(\bR\aoffline\x12-\n" +
