@@ -10,6 +10,7 @@ import (
 	"waypoint/agent/web/health"
 	"waypoint/agent/web/metrics"
 	"waypoint/agent/web/ui"
+	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
 )
 
@@ -69,6 +70,7 @@ func (a *Agent) httpHandler(cfg HTTPConfig, store *state.Store) (http.Handler, e
 		Execs:       a.execs,
 		Archives:    a.archives.Status,
 		Logs:        a.appLogs.Status,
+		Journals:    func() []*journalpb.Progress { return a.journals.Progress() },
 		Calls:       a.server.Durations,
 		URLs:        a.edge.Metrics(),
 		Certificate: a.http.server.Certificate,

@@ -45,6 +45,21 @@ func checkBackupJob(o *op, spec *jobpb.Spec) error {
 	return nil
 }
 
+// checkBackupOfRestore refuses a backup that is a part of the calling job, unless that is a restore which saves the present.
+func checkBackupOfRestore(o *op, spec *jobpb.Spec) error {
+	if spec.GetPartOf() == nil || !o.active(nodeVersion8) {
+		return nil
+	}
+	whole := o.caller.job.GetSpec()
+	if !whole.GetCheckpoint().GetSavesPresent() || !proto.Equal(spec, jobpb.NewBackupOfRestore(whole, spec.GetPartOf(), spec.GetTarget())) {
+		return errs.New(errs.PermissionDenied, "only a restore that saves the present state submits a backup")
+	}
+	if spec.GetTarget().GetRunnerId() == "" && !state.HasRunnerFor(o.Tx, spec) {
+		return errs.New(errs.Conflict, `a limited token needs "waypoint runner agent" on %s for a backup`, spec.GetTarget().GetHost())
+	}
+	return o.checkFence(spec.GetPartOf())
+}
+
 // checkSavingPart refuses a part of a backup, unless it saves a volume of the calling job's checkpoint.
 func checkSavingPart(o *op, spec *jobpb.Spec) error {
 	c := o.CheckpointSavedBy(o.caller.job)
@@ -220,7 +235,7 @@ func checkpointsForget(o *op, c *commandpb.CheckpointsForget) (*commandpb.Result
 // checkForgettable refuses to forget a checkpoint that is needed. All has the IDs that are forgotten with it.
 func checkForgettable(o *op, id string, all []string) error {
 	c := o.Checkpoint(id)
-	if c.GetSavedAt() == nil {
+	if c.GetSavedAt() == nil || c.GetOutline() {
 		return errs.New(errs.NotFound, `the bucket has no backup %q, and those on the machines expire by themselves: `+
 			`see the column PLACE of "waypoint backup list"`, id)
 	}

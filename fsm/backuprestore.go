@@ -92,6 +92,7 @@ func repeatsRestore(o *op, spec, earlier *jobpb.Spec) bool {
 	if continuesRestore(o, spec) {
 		work.Replace = earlier.GetCheckpoint().GetReplace()
 		work.KeepsPresent = earlier.GetCheckpoint().GetKeepsPresent()
+		work.SavesPresent = earlier.GetCheckpoint().GetSavesPresent()
 		work.Exact = earlier.GetCheckpoint().GetExact()
 		work.Restore = earlier.GetCheckpoint().GetRestore()
 		work.Point = earlier.GetCheckpoint().GetPoint()
@@ -207,8 +208,8 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 	switch {
 	case present.IsEmpty() || o.Unrestored(project, workspace):
 	case !work.GetReplace():
-		return nil, errs.New(errs.Conflict, `workspace %s has %s: to replace that, use "waypoint backup restore"`,
-			workspace, strings.Join(present.Describe(), "; "))
+		return nil, errs.New(errs.Conflict, `workspace %s has %s: to replace that, use %q`,
+			workspace, strings.Join(present.Describe(), "; "), state.Advising(o.Tx, "backup", "waypoint restore"))
 	case r.Lacking() != "" && !work.GetStartEmpty():
 		return nil, errs.New(errs.Conflict, "neither the backup nor the workspace has %s: "+
 			"to start the apps without that data, add -start-empty", r.Lacking())

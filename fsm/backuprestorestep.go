@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -21,7 +22,7 @@ import (
 
 // restoreAdvance records a restored volume, or the next phase. A phase that has passed changes nothing.
 func restoreAdvance(o *op, command *commandpb.RestoreAdvance) (*commandpb.Result, error) {
-	if whole := o.WholeOf(o.caller.job); whole.RollsBackData() && whole.GetCheckpoint().GetRestore().GetFromBucket() {
+	if whole := o.WholeOf(o.caller.job); whole.RestoreMode().FetchesInPlace() {
 		return recordRecreatedVolume(o, whole.GetCheckpoint().GetRestore(), command.GetRequest().GetVolume())
 	}
 	r := proto.CloneOf(o.RestoreMadeBy(o.caller.job))
@@ -75,7 +76,7 @@ func enterRestorePhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) 
 
 func checkDataIsBack(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) error {
 	if len(r.GetLackingDatabases()) > 0 { // Every app gets the URL of every database.
-		return errUnrestored(c.GetProject(), r)
+		return errUnrestored(o, c.GetProject(), r)
 	}
 	for _, v := range c.GetVolumes() {
 		if v.GetBackupId() != "" && !slices.Contains(r.GetVolumes(), v.GetName()) {
@@ -147,18 +148,18 @@ func finishRestoreByDeployment(o *op, ended *jobpb.Job) {
 	putRestore(o, project, r)
 }
 
-func errUnrestored(project string, r *projectpb.Restore) error {
-	return errs.New(errs.Conflict, "%s", r.Advice(project))
+func errUnrestored(o *op, project string, r *projectpb.Restore) error {
+	return errs.New(errs.Conflict, "%s", state.Advising(o.Tx, "backup", r.Advice(project)))
 }
 
 // checkNotLacking refuses an empty volume in the place of one that a restore could not bring back.
 func checkNotLacking(o *op, project, workspace, volume string) error {
 	r := o.WorkspaceRestore(project, workspace)
 	if r.IsUnfinished() && slices.Contains(r.GetLackingVolumes(), volume) {
-		return errUnrestored(project, r)
+		return errUnrestored(o, project, r)
 	}
 	if slices.Contains(r.GetLostVolumes(), volume) {
-		return errLost(project, r)
+		return errLost(o, project, r)
 	}
 	return nil
 }
@@ -168,14 +169,15 @@ func checkDatabaseNotLost(o *op, db *databasepb.Database) error {
 	ref := db.GetApp()
 	r := o.WorkspaceRestore(ref.GetProject(), ref.GetWorkspace())
 	if db.GetSpec().GetOrigin() == nil && slices.Contains(r.GetLostDatabases(), db.Name()) {
-		return errLost(ref.GetProject(), r)
+		return errLost(o, ref.GetProject(), r)
 	}
 	return nil
 }
 
-func errLost(project string, r *projectpb.Restore) error {
-	return errs.New(errs.Conflict, "the restored backup lacks %s, which the lost cluster had: to go on without that data, "+
-		`run "waypoint backup restore -project=%s -workspace=%s -start-empty"`, r.Lost(), project, r.GetWorkspace())
+func errLost(o *op, project string, r *projectpb.Restore) error {
+	text := fmt.Sprintf("the restored backup lacks %s, which the lost cluster had: to go on without that data, "+
+		`run "waypoint restore -project=%s -workspace=%s -start-empty"`, r.Lost(), project, r.GetWorkspace())
+	return errs.New(errs.Conflict, "%s", state.Advising(o.Tx, "backup", text))
 }
 
 // awaitsRedeployment reports whether the calling job restores an app, which therefore keeps its ports, the rules of its

@@ -16,6 +16,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/updatepb"
 	"waypoint/fsm/state"
+	"waypoint/fsm/state/handover"
 )
 
 // This file records where restores have gone, so that no later restore brings back what they have discarded.
@@ -99,7 +100,10 @@ func branchInPlace(o *op, job *jobpb.Job) {
 	if source := o.Database(work.GetSourceId()); source != nil {
 		b.SourceAt = timeInArchive(o, source, work)
 	}
-	if work.GetVolume() == "" && work.GetDatabase() == "" {
+	if handover.FindSnapshot(o.Copies(c.Volume(work.GetVolume()).GetId()), c.GetId()).GetOfUpdate() { // See branchToSnapshot.
+		b.SourceAt = nil
+	}
+	if work.IsWhole() {
 		for _, v := range o.CopiesOfWorkspace(spec.GetProject(), spec.GetWorkspace()) {
 			if c.Volume(v.GetName()) == nil && v.InitialSnapshot() != nil { // It has returned to before its first use.
 				b.Volumes = append(b.Volumes, v.GetName())
@@ -155,7 +159,7 @@ func branchAfterJob(o *op, job *jobpb.Job) {
 	spec := job.GetSpec()
 	switch {
 	case job.GetState() != jobpb.State_STATE_SUCCEEDED:
-	case spec.GetCheckpoint().GetRestore().GetRecreates():
+	case spec.RestoreMode() == jobpb.Recreate:
 		branchInPlace(o, job)
 	case spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetBackupAt() != nil && !spec.IsPart():
 		addBranch(o, spec.GetProject(), &projectpb.Branch{

@@ -193,7 +193,7 @@ func checkOrigin(o *op, db *databasepb.Database) error {
 
 	job := o.caller.job
 	restores := job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_RESTORE
-	isAuthorized := restores || job.GetSpec().GetCheckpoint().GetRestore().GetFromBucket() // by checkMayRestore
+	isAuthorized := restores || job.GetSpec().RestoreMode().FetchesInPlace() // by checkMayRestore
 	if !isAuthorized && isOfFormerProject(o, ref.GetProject(), store) {
 		return errs.New(errs.PermissionDenied, "%q has the backups of a destroyed project: "+
 			`ask an admin to run %q`, store.Location(), o.Reworded("waypoint backup restore", "waypoint restore"))

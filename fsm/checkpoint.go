@@ -57,6 +57,10 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	if o.active(nodeVersion7) {
 		row.Reason, row.Target = reasonOf(job)
 	}
+	if o.active(nodeVersion8) {
+		row.ForJobId = job.GetSpec().GetPartOf().GetJobId()
+		row.WasDown = cmp.Or(o.Job(row.GetForJobId()), job).GetSpec().GetCheckpoint().GetRestore().GetWasDown()
+	}
 	for _, app := range row.GetApps() {
 		app.HasRecipe = o.Recipe(app.GetDeploymentId()) != nil // The deployment may have been destroyed since the pause.
 	}
@@ -142,10 +146,13 @@ func releaseCheckpointOf(o *op, job *jobpb.Job) {
 	}
 }
 
-// deleteCheckpoint deletes the row of a checkpoint, and the recipes that only it has kept.
+// deleteCheckpoint deletes the row of a checkpoint, and the recipes and outlines that only it has kept.
 func deleteCheckpoint(o *op, c *checkpointpb.Checkpoint) {
 	state.Delete(o.WriteTx, c)
 	for _, app := range c.GetApps() {
 		releaseRecipe(o, app.GetDeploymentId())
+	}
+	if c.GetJournal() != nil {
+		dropUnusedOutlines(o, state.WorkspaceOf(c))
 	}
 }

@@ -231,7 +231,7 @@ func editSnapshots(o *op, c *checkpointpb.Checkpoint, edit func(*copiespb.Volume
 // checkDataRollback refuses a rollback to anything but a whole checkpoint of the job's workspace. The job opens
 // recipes, so its submitter needs the rights for the restore of a backup.
 func checkDataRollback(o *op, spec *jobpb.Spec) error {
-	if spec.GetCheckpoint().GetRestore() != nil && o.active(nodeVersion7) {
+	if spec.RestoreMode().IsInPlace() && o.active(nodeVersion7) {
 		return checkRestoreInPlace(o, spec)
 	}
 	name := "checkpoint " + spec.GetCheckpoint().GetId()

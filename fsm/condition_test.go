@@ -120,7 +120,7 @@ func TestEachConditionNamesAWayOutThatKeepsNewerData(t *testing.T) {
 				m.ok(m.do(&commandpb.JobCancel{Id: m.heldBy().GetJobId(), Force: true}))
 			}},
 		"restoring": {"default", func(m *machine) { m.withCopies("data").halfRestored(); m.failJob("restore") },
-			"waypoint backup restore", func(m *machine) {
+			"waypoint restore", func(m *machine) {
 				again := m.startAlone("again", restoreInto("default"))
 				m.refused(errs.Conflict, m.as(again, restoredVolumeData())) // It is back already.
 				m.ok(m.as(again, restoredFiles()))
@@ -276,8 +276,8 @@ func TestUploadsAndUpdatesWaitForEachOther(t *testing.T) {
 
 func TestNoUploadWaitsForWhatNobodyContinues(t *testing.T) {
 	for wayOut, enter := range map[string]func(m *machine) (stall func()){
-		"waypoint backup restore": func(m *machine) func() { m.halfRestored(); return func() { m.failJob("restore") } },
-		"waypoint job cancel":     func(m *machine) func() { return m.inChange().failReverts },
+		"waypoint restore":    func(m *machine) func() { m.halfRestored(); return func() { m.failJob("restore") } },
+		"waypoint job cancel": func(m *machine) func() { return m.inChange().failReverts },
 	} {
 		m := newStores(t).withCopies("data")
 		stall := enter(m)

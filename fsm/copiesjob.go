@@ -210,7 +210,7 @@ func checkTakesNoPlace(o *op, v *copiespb.Volume) error {
 	case recorded.Missing() && restores:
 		return nil
 	case recorded.Missing():
-		return missingError(recorded)
+		return missingError(o, recorded)
 	case v.GetFill().GetSource() != recorded.GetSource() || !onWriter:
 		return errs.New(errs.Conflict, "volume %s has its data in the plain volume %s on %s, "+
 			"so a volume with copies must be filled from there", v.GetName(), recorded.GetSource(), recorded.GetHost())

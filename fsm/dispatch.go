@@ -192,6 +192,7 @@ func addMachineKinds(k kinds) {
 	add(k, nodeVersion7, bucketReport, aboutCluster)
 	add(k, nodeVersion7, journalBase, aboutCluster)
 	add(k, nodeVersion7, journalReport, aboutCluster)
+	add(k, nodeVersion8, journalOutline, aboutCluster)
 }
 
 func addCopiesKinds(k kinds) {

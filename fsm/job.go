@@ -14,6 +14,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/ids"
 	"waypoint/internal/shorten"
 )
 
@@ -145,6 +146,9 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
 	afterJob(o, row, job.GetState())
+	if job.GetAttempt() > 0 && mayHaveStoppedApps(o, job) {
+		restoreAfter(o, row, ids.Derive(job.GetId(), 0))
+	}
 }
 
 func checkSpec(o *op, c *commandpb.JobSubmit) error {
@@ -177,7 +181,7 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 		return checkDataRollback(o, spec)
 	}
 	if spec.BacksUpWorkspace() && o.active(nodeVersion6) {
-		return checkBackupJob(o, spec)
+		return cmp.Or(checkBackupOfRestore(o, spec), checkBackupJob(o, spec))
 	}
 	if spec.PlacesVolumes() && o.active(nodeVersion5) {
 		return o.leaderOnly()

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -33,7 +35,43 @@ func journalBase(o *op, c *commandpb.JournalBase) (*commandpb.Result, error) {
 	row := proto.CloneOf(old)
 	row.Journal = c.GetBase()
 	state.Put(o.WriteTx, row)
+	dropUnusedOutlines(o, state.WorkspaceOf(row))
 	return done(row.GetId()), nil
+}
+
+// journalOutline records the present versions and parts of a workspace.
+func journalOutline(o *op, c *commandpb.JournalOutline) (*commandpb.Result, error) {
+	if err := o.leaderOnly(); err != nil {
+		return nil, err
+	}
+	if c.GetId() == "" || o.Checkpoint(c.GetId()) != nil || c.GetProject() == "" || c.GetWorkspace() == "" {
+		return nil, errs.New(errs.Invalid, "an outline needs a workspace and a new ID")
+	}
+	row, obstacle := state.PresentOutline(o.Tx, state.WorkspaceOf(c))
+	if row == nil || row.GetId() != "" {
+		return nil, errs.New(errs.Conflict, "the workspace gets no outline: %s", cmp.Or(obstacle, "nothing has changed"))
+	}
+	// The time orders outlines and backups, whose times are from another clock.
+	last := cmp.Or(state.LastOutline(o.Tx, row).GetSavedAt(), row.GetTakenAt()).AsTime()
+	row.SavedAt = o.now
+	if !o.now.AsTime().After(last) {
+		row.SavedAt = timestamppb.New(last.Add(time.Nanosecond))
+	}
+	row.Id = c.GetId()
+	state.Put(o.WriteTx, row)
+	return done(row.GetId()), nil
+}
+
+// dropUnusedOutlines deletes the outlines of a workspace that come before all of its bases.
+func dropUnusedOutlines(o *op, ref state.WorkspaceRef) {
+	all := o.Checkpoints(ref.Project, ref.Workspace)
+	oldest := slices.IndexFunc(all, func(c *checkpointpb.Checkpoint) bool { return c.GetJournal() != nil })
+	for _, outline := range state.Outlines(o.Tx, ref) {
+		hasBase := oldest >= 0 && all[oldest].GetTakenAt().AsTime().Before(outline.GetSavedAt().AsTime())
+		if !hasBase && !o.RestoreNeeds(outline) {
+			deleteCheckpoint(o, outline)
+		}
+	}
 }
 
 // journalReport records which journals have trouble, and what all of them have uploaded.
@@ -62,6 +100,9 @@ func journalReport(o *op, c *commandpb.JournalReport) (*commandpb.Result, error)
 
 // checkPoint refuses a job's point unless its base is of the same history as the saved checkpoint that the job may read.
 func checkPoint(o *op, point *journalpb.Point, c *checkpointpb.Checkpoint) error {
+	if point == nil && c.GetOutline() {
+		return errs.New(errs.Invalid, `%s is no backup, and needs a point of the journal: use "waypoint restore"`, c.GetId())
+	}
 	if point == nil {
 		return nil
 	}

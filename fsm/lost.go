@@ -2,12 +2,14 @@ package fsm
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"waypoint/api/actorpb"
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 )
 
@@ -53,6 +55,10 @@ func addRepair(o *op, spec *jobpb.Spec, lost *jobpb.Job, app string) {
 	var destroy, start []string
 	switch lost.GetSpec().GetOperation() {
 	case jobpb.Operation_OPERATION_ROLLBACK:
+	case jobpb.Operation_OPERATION_WORKSPACE_RESTORE:
+		if !mayHaveStoppedApps(o, lost) {
+			return
+		}
 	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY:
 		begun := deploymentOfLost(o, lost, ref)
 		if begun == nil {
@@ -85,6 +91,9 @@ func addRepair(o *op, spec *jobpb.Spec, lost *jobpb.Job, app string) {
 // interruptedApps returns the apps that a lost job may have been working on. There are several if the job has started
 // apps together.
 func interruptedApps(o *op, lost *jobpb.Job) []string {
+	if spec := lost.GetSpec(); mayHaveStoppedApps(o, lost) {
+		return slices.Sorted(maps.Keys(o.DraftCheckpoint(spec.GetProject(), spec.GetWorkspace()).Deployments()))
+	}
 	apps := []string{lastApp(lost)}
 	if !o.active(nodeVersion5) {
 		return apps
@@ -99,6 +108,12 @@ func interruptedApps(o *op, lost *jobpb.Job) []string {
 		}
 	}
 	return apps
+}
+
+// mayHaveStoppedApps reports whether a job stops all apps for the backup before its restore, and has replaced nothing yet.
+func mayHaveStoppedApps(o *op, job *jobpb.Job) bool {
+	isUntouched := o.RestoreMadeBy(job).GetPhase() == projectpb.Restore_PHASE_FETCHING
+	return o.active(nodeVersion8) && job.GetSpec().GetCheckpoint().BacksUpPresent() && isUntouched
 }
 
 // lastApp returns the app that a job began to work on last.

@@ -29,7 +29,7 @@ func checkPart(o *op, spec *jobpb.Spec) error {
 		allowed.Fork = whole.GetFork()
 		allowed.Volume = spec.GetVolume()
 	}
-	restores := whole.RestoresWorkspace() || (whole.GetCheckpoint().GetRestore().GetFromBucket() && o.active(nodeVersion7))
+	restores := whole.RestoresWorkspace() || (whole.RestoreMode().FetchesInPlace() && o.active(nodeVersion7))
 	if restores && spec.GetVolume() != "" && o.active(nodeVersion6) {
 		point, err := pointOfPart(o, spec.GetCheckpoint())
 		if err != nil {

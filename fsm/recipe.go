@@ -45,6 +45,12 @@ func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
 		Confined:    o.hasLimitedToken() || origin.GetConfined(),
 		Limited:     o.caller.isLimited() || origin.GetLimited(),
 		Sealed:      given.GetSealed(),
+		SavedImage:  old.GetSavedImage(),
+		SavedFolder: old.GetSavedFolder(),
+	}
+	if old == nil && given.GetSavedImage() != nil && mayHaveSavedImage(o) {
+		row.SavedImage = given.GetSavedImage()
+		row.SavedFolder = o.Bucket().GetFolder()
 	}
 	if old != nil && !old.GetConfined() && row.GetConfined() {
 		return unchanged(d.GetId()), nil // A limited token must not rewrite the backups of what others have deployed.
@@ -57,9 +63,15 @@ func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
 	return done(d.GetId()), nil
 }
 
+// mayHaveSavedImage reports whether the calling job saves images, and has had the present bucket all along.
+func mayHaveSavedImage(o *op) bool {
+	job := o.caller.job
+	return state.SavesImages(o.Tx, job) && !o.Bucket().GetCreatedAt().AsTime().After(job.GetAssignedAt().AsTime())
+}
+
 // restoredRecipe returns the recipe from which the calling job deploys an app, or nil.
 func restoredRecipe(o *op, ref *apppb.Ref) *recipepb.Recipe {
-	if o.caller.job.GetSpec().UpdatesImages() {
+	if spec := o.caller.job.GetSpec(); spec.UpdatesImages() || (spec.Redeploys() && o.active(nodeVersion8)) {
 		return o.Recipe(o.ServingDeployment(ref).GetId())
 	}
 	checkpoint := o.Checkpoint(o.caller.job.GetSpec().GetCheckpoint().GetId())
@@ -98,7 +110,8 @@ func releaseRecipe(o *op, id string) {
 	}
 	app := row.GetApp()
 	namesIt := func(c *checkpointpb.Checkpoint) bool { return deploymentIn(c, app.GetApp()) == id }
-	if !slices.ContainsFunc(o.Checkpoints(app.GetProject(), app.GetWorkspace()), namesIt) {
+	all := append(o.Checkpoints(app.GetProject(), app.GetWorkspace()), state.Outlines(o.Tx, state.WorkspaceOf(app))...)
+	if !slices.ContainsFunc(all, namesIt) {
 		state.Delete(o.WriteTx, row)
 	}
 }

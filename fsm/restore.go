@@ -23,7 +23,7 @@ func checkRestoreInPlace(o *op, spec *jobpb.Spec) error {
 	if c == nil {
 		return notFound(name)
 	}
-	if work.GetFromBucket() {
+	if spec.RestoreMode().ReadsBucket() {
 		return checkMayRestore(o, spec, c)
 	}
 	object := access.Object{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
@@ -52,7 +52,7 @@ func recordRecreatedVolume(o *op, work *jobpb.RestoreWork, made *deploymentpb.Vo
 // stopInstalling is called before a restore reverts its own update. A part that it has given up on must not replace files
 // after that. If one still runs, the revert is left to another job, which waits for it.
 func stopInstalling(o *op, whole *jobpb.Job) error {
-	if !whole.GetSpec().GetCheckpoint().GetRestore().GetFromBucket() {
+	if !whole.GetSpec().RestoreMode().FetchesInPlace() {
 		return nil
 	}
 	for _, job := range o.UnfinishedJobs(whole.GetSpec().GetProject(), whole.GetSpec().GetWorkspace()) {
@@ -78,8 +78,13 @@ func noteReplacement(o *op, former, successor *databasepb.Database) {
 	former.InUseUntil = o.now
 	job := o.caller.job
 	before := o.CheckpointOf(job)
+	for _, c := range o.OwnCheckpoints(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace()) {
+		if c.GetForJobId() != "" && c.GetForJobId() == job.GetId() {
+			before = c
+		}
+	}
 	saved := before.Database(former.Name())
-	isInBackup := before.GetKept().IsOpen() && saved.GetRecord().GetId() == former.GetId() && saved.GetLsn() != ""
+	isInBackup := (before.GetKept().IsOpen() || before.GetForJobId() != "") && saved.GetRecord().GetId() == former.GetId() && saved.GetLsn() != ""
 	if work := job.GetSpec().GetCheckpoint().GetRestore(); work != nil && !work.GetForce() && isInBackup {
 		former.KeptFor = before.GetId()
 	}

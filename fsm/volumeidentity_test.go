@@ -76,7 +76,7 @@ func TestMissingVolumeIsNotBackedUpUntilItIsRestored(t *testing.T) {
 	m := newBackedUp(t)
 	m.reported("j1", jobpb.Operation_OPERATION_VOLUME_BACKUP, &volumepb.ReportRequest{Keepers: []string{"b"}})
 	m.ok(m.do(observation(m.data(), nil)))
-	if obstacle := m.store.Read().BackupObstacle(m.data(), m.backups()); !strings.Contains(obstacle, "missing") || !strings.Contains(obstacle, "volume restore -host") {
+	if obstacle := m.store.Read().BackupObstacle(m.data(), m.backups()); !strings.Contains(obstacle, "missing") || !strings.Contains(obstacle, "waypoint restore -host") {
 		t.Errorf("the obstacle is %q", obstacle)
 	}
 	m.reported("j2", jobpb.Operation_OPERATION_VOLUME_RESTORE, &volumepb.ReportRequest{Host: "a", Machine: m.data().GetMachine(), VolumeId: "B"})

@@ -27,6 +27,11 @@ func deploymentStart(o *op, c *commandpb.DeploymentStart) (*commandpb.Result, er
 		return nil, errs.New(errs.Conflict, "v%d is not being deployed by this job", d.GetSequence())
 	}
 	noteDeployment(o, d)
+	if o.active(nodeVersion8) && d.GetStartedAt() == nil {
+		d = proto.CloneOf(d)
+		d.StartedAt = o.now
+		state.Put(o.WriteTx, d)
+	}
 	if !c.GetWantsWayBack() || d.GetWayBack() != nil || len(d.GetStorage().GetVolumes()) == 0 {
 		return done(d.GetId()), nil
 	}

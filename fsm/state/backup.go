@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
@@ -164,8 +165,8 @@ func (tx *Tx) creationOfData(draft *checkpointpb.Checkpoint) (times []time.Time)
 	return times
 }
 
-// hasUnsaved reports whether a draft has other releases or parts than the cluster's folder. New volumes come with
-// releases. A part that was removed counts too, because no point of the journal fits a backup that has it.
+// hasUnsaved reports whether a draft has other releases or parts than the cluster's folder. A volume that has come
+// or gone without a release counts only with a journal, whose points would otherwise depend on an outline for long.
 func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 	isNewRelease := func(app *checkpointpb.App) bool {
 		return !slices.ContainsFunc(saved.GetApps(), func(old *checkpointpb.App) bool { return proto.Equal(old, app) })
@@ -187,7 +188,9 @@ func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
 	hasLostPart := len(saved.GetApps()) > len(draft.GetApps()) ||
 		slices.ContainsFunc(saved.GetVolumes(), isRemovedVolume) ||
 		slices.ContainsFunc(saved.GetDatabases(), isRemovedDatabase)
+	isNewVolume := func(v *copiespb.Volume) bool { return saved.Volume(v.GetName()).GetId() != v.GetId() }
 	return (hasLostPart && len(draft.GetApps()) > 0 && HasJournal(tx, WorkspaceOf(draft))) ||
+		slices.ContainsFunc(JournaledVolumes(tx, WorkspaceOf(draft)), isNewVolume) ||
 		saved.GetFolder() != tx.Bucket().GetFolder() ||
 		slices.ContainsFunc(draft.GetApps(), isNewRelease) ||
 		slices.ContainsFunc(draft.GetDatabases(), isNewDatabase) ||

@@ -24,7 +24,7 @@ func checkpointTable() *table[*checkpointpb.Checkpoint] {
 	}
 }
 
-// Checkpoint returns a checkpoint, or nil.
+// Checkpoint returns a checkpoint or an outline, or nil.
 func (tx *Tx) Checkpoint(id string) *checkpointpb.Checkpoint {
 	return tx.tables.checkpoints.get(tx, key{}.str(id))
 }
@@ -32,12 +32,16 @@ func (tx *Tx) Checkpoint(id string) *checkpointpb.Checkpoint {
 // Checkpoints lists checkpoints by project and workspace, and then oldest first. Empty names match all. The list
 // includes the checkpoints of destroyed projects and workspaces.
 func (tx *Tx) Checkpoints(project, workspace string) []*checkpointpb.Checkpoint {
-	prefix := refPrefix(&apppb.Ref{Project: project})
-	if project != "" && workspace != "" {
-		prefix = key{}.str(project).str(workspace)
+	return checkpointRows(tx, WorkspaceRef{project, workspace}, false)
+}
+
+func checkpointRows(tx *Tx, ref WorkspaceRef, outlines bool) []*checkpointpb.Checkpoint {
+	prefix := refPrefix(&apppb.Ref{Project: ref.Project})
+	if ref.Project != "" && ref.Workspace != "" {
+		prefix = key{}.str(ref.Project).str(ref.Workspace)
 	}
 	return first(tx.tables.checkpoints.ascend(tx, "workspace", prefix), 0, func(c *checkpointpb.Checkpoint) bool {
-		return workspace == "" || c.GetWorkspace() == workspace
+		return c.GetOutline() == outlines && (ref.Workspace == "" || c.GetWorkspace() == ref.Workspace)
 	})
 }
 

@@ -239,7 +239,7 @@ func (tx *Tx) describeRestore(ref WorkspaceRef, phase projectpb.Restore_Phase) *
 	if r.GetPhase() != phase {
 		return nil
 	}
-	reason := r.Advice(ref.Project)
+	reason := Advising(tx, "backup", r.Advice(ref.Project))
 	if phase == projectpb.Restore_PHASE_DEPLOYING && r.Lacking() == "" && tx.Meta().NodeVersion >= 7 {
 		reason += `, or deploy all apps that the project still has with "waypoint up"`
 	}

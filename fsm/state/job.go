@@ -101,9 +101,9 @@ func excludes(a, b *jobpb.Spec) bool {
 // UsesRepositories reports whether a job reads or writes the backups of its workspace's volumes.
 func UsesRepositories(spec *jobpb.Spec) bool {
 	if spec.BacksUpWorkspace() {
-		return !spec.GetBackup().GetOnMachines()
+		return !spec.GetBackup().GetOnMachines() && spec.GetPartOf() == nil // A restore lends them to its own backup.
 	}
-	return spec.RestoresWorkspace() || spec.AboutVolume() || spec.GetCheckpoint().GetRestore().GetFromBucket()
+	return spec.RestoreMode().ReadsBucket() || spec.AboutVolume()
 }
 
 // JobFilter selects jobs. Unset fields match all.

@@ -97,13 +97,17 @@ func IsBeingDeployed(tx *Tx, ref WorkspaceRef) bool {
 	})
 }
 
-// unreleased returns the deployments of a running job that are to replace a version which still counts as serving.
+// unreleased returns the deployments that a running job may have started, and that are to replace a version which still
+// counts as serving.
 func unreleased(tx *Tx, job *jobpb.Job) []*deploymentpb.Deployment {
 	made := tx.DeploymentsOf(&deploymentpb.Fence{JobId: job.GetId(), Attempt: job.GetAttempt()})
+	runner := tx.Runner(job.GetRunnerId())
+	recordsStarts := tx.Meta().NodeVersion >= 8 && job.GetSpec().Deploys() && hasRelease(runner, "0.5")
 	return slices.DeleteFunc(made, func(d *deploymentpb.Deployment) bool {
 		serving := tx.ServingDeployment(d.GetApp())
 		isGone := d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED
-		return d.GetDatabase() || isGone || serving == nil || serving.GetId() == d.GetId()
+		isPreparing := recordsStarts && d.GetPlugin() == "docker" && d.GetStartedAt() == nil
+		return d.GetDatabase() || isGone || isPreparing || serving == nil || serving.GetId() == d.GetId()
 	})
 }
 
@@ -142,7 +146,7 @@ func JournalProblem(tx *Tx, ref WorkspaceRef, now time.Time) string {
 	if trouble.GetProblem() == "" {
 		return ""
 	}
-	return fmt.Sprintf("its changes have not reached the journal for %s: %s",
+	return fmt.Sprintf("the journal cannot restore its changes of the last %s: %s",
 		amount.Span(now.Sub(trouble.GetStalledAt().AsTime())), trouble.GetProblem())
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"waypoint/api/bucketpb"
@@ -49,9 +50,10 @@ func (tx *Tx) siteToRestore(project *projectpb.Project, workspace string) *bucke
 		}
 		if c.GetSavedAt() != nil && c.IsWhole() {
 			site.CheckpointId, site.TakenAt = c.GetId(), c.GetTakenAt()
-			site.HasVolumes, site.HasDatabases = len(c.GetVolumes()) > 0, len(c.GetDatabases()) > 0
+			last := cmp.Or(LastOutline(tx, c), c)
+			site.HasVolumes, site.HasDatabases = len(last.GetVolumes()) > 0, len(last.GetDatabases()) > 0
 			site.HasJournal = c.GetJournal() != nil
-			site.LeftOut = slices.Concat(c.GetLeftOut(), newerThan(c, has), site.LeftOut)
+			site.LeftOut = slices.Concat(c.GetLeftOut(), newerThan(last, has), site.LeftOut)
 			break
 		}
 	}

@@ -25,23 +25,24 @@ const MaxCopyAttempts = 3
 // gone. The checkpoint is made up if that source is a snapshot, or a time in the archive of a database.
 func RestoreSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
 	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
+	fromBucket := spec.RestoreMode().ReadsBucket()
 	switch {
 	case work.GetSourceId() != "":
 		return archiveAsSource(tx, spec)
-	case work.GetVolume() != "" && !work.GetFromBucket():
+	case work.GetVolume() != "" && !fromBucket:
 		return snapshotAsSource(tx, spec)
 	}
 	c := AtPoint(tx, tx.Checkpoint(id), spec.GetCheckpoint().GetPoint())
 	isAtItsPlace := c.GetKept() != nil
-	if work.GetFromBucket() {
+	if fromBucket {
 		isAtItsPlace = c.GetSavedAt() != nil
 	}
 	if !isAtItsPlace || WorkspaceOf(c) != WorkspaceOf(spec) {
 		return nil
 	}
-	isWhole := work.GetVolume() == "" && work.GetDatabase() == ""
+	isWhole := work.IsWhole()
 	c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool {
-		if work.GetFromBucket() && db.GetRepository() == nil {
+		if fromBucket && db.GetRepository() == nil {
 			return true
 		}
 		return db.GetName() != work.GetDatabase() && (!isWhole || db.GetRecord().IsFormer())
@@ -140,7 +141,8 @@ func IsDispensable(tx *Tx, db *databasepb.Database, now time.Time) bool {
 		return IsSpare(db)
 	}
 	needsIt := func(c *checkpointpb.Checkpoint) bool {
-		return c.GetId() == db.GetKeptFor() || promisesArchive(c, db, now)
+		isOver := c.GetSavedAt() != nil && now.Sub(c.GetTakenAt().AsTime()) > backup.KeepRequested // The bucket has the rows.
+		return (c.GetId() == db.GetKeptFor() && !isOver) || promisesArchive(c, db, now)
 	}
 	return !slices.ContainsFunc(tx.Checkpoints(db.GetApp().GetProject(), db.GetApp().GetWorkspace()), needsIt)
 }
@@ -180,7 +182,8 @@ func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {
 	lacksRows := func(db *checkpointpb.Database) bool {
 		record := db.GetRecord()
 		now := tx.Database(record.GetId())
-		isArchived := db.GetLsn() != "" && record.GetBackups().GetFullAt() != nil
+		hasInstant := db.GetLsn() != "" || (record.GetSpec().GetCache() && tx.Meta().NodeVersion >= 8)
+		isArchived := hasInstant && record.GetBackups().GetFullAt() != nil
 		isInPlace := now.Name() == db.GetName() && now.GetSpec().Location() == record.GetSpec().Location()
 		return !record.GetSpec().GetLeftOut() && !(isArchived && isInPlace)
 	}
@@ -188,13 +191,14 @@ func AwaitsCopy(tx *Tx, c *checkpointpb.Checkpoint) bool {
 }
 
 // HasOnlyLostDatabases reports whether a checkpoint is the last one of databases that no longer exist, and has no files
-// that their rows must match. All of their archives is then the best that is left.
+// that their rows must match, nor other versions than those that have written the last rows. All of their archives
+// is then the best that is left.
 func HasOnlyLostDatabases(tx *Tx, c *checkpointpb.Checkpoint) bool {
 	exists := func(db *checkpointpb.Database) bool { return tx.Database(db.GetRecord().GetId()) != nil }
 	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
 	all := tx.Checkpoints(c.GetProject(), c.GetWorkspace())
 	isWhole := func(later *checkpointpb.Checkpoint) bool { return later.GetSavedAt() != nil && !later.GetPartial() }
-	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole)
+	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole) && LastOutline(tx, c) == nil
 	return isLast && len(c.GetDatabases()) > 0 &&
 		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
 }

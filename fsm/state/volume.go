@@ -46,12 +46,19 @@ func eachSealedOfBackups(p *projectpb.Project, each func(sealed *[]byte, aad []b
 // Understands reports whether a runner's release can run a job.
 func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 	first := FirstRelease(spec)
-	return first == "0.1" || protocol.CompareReleases(runner.GetBuild().GetRelease(), first+".0") >= 0
+	return first == "0.1" || hasRelease(runner, first)
+}
+
+// hasRelease reports whether a runner has a release such as "0.5", or a later one.
+func hasRelease(runner *runnerpb.Runner, release string) bool {
+	return protocol.CompareReleases(runner.GetBuild().GetRelease(), release+".0") >= 0
 }
 
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
+	case spec.Redeploys(), spec.GetCheckpoint().GetSavesPresent(), len(spec.GetCheckpoint().GetPoint().GetJoins()) > 0:
+		return "0.6"
 	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil, spec.Evacuates():
 		return "0.5"
 	case spec.GetBackup().GetOnMachines(), spec.GetFork().GetCheckpointId() != "", spec.GetCheckpoint().GetPoint() != nil:
@@ -115,13 +122,13 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 	case v == nil || tx.Unrestored(b.GetApp().GetProject(), b.GetApp().GetWorkspace()):
 		return "scheduled backups wait until the volume is restored"
 	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
-		return missingText(v, b)
+		return missingText(tx, v, b)
 	case v.GetHasCopies() && !tx.IsInUse(tx.CopiesOf(v)):
 		return "scheduled backups wait until the volume has a writer again"
 	case !hasAgent && !v.GetHasCopies() && b.GetStatus().GetBackedUpAt() != nil:
-		return fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+
-			"If that machine is lost, move the volume with \"waypoint volume restore -host=HOST %s\"; "+
-			"otherwise start \"waypoint runner agent\" there", v.Agent(), v.GetName())
+		return Advising(tx, "volume", fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+
+			"If that machine is lost, move the volume with \"waypoint restore -host=HOST %s\"; "+
+			"otherwise start \"waypoint runner agent\" there", v.Agent(), v.GetName()))
 	case !hasAgent:
 		return fmt.Sprintf("scheduled backups cannot run: "+
 			"start \"waypoint runner agent\" (release 0.2 or newer) on %s", v.Agent())
@@ -133,7 +140,7 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 }
 
 // missingText says that a volume is missing, and what to do.
-func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
+func missingText(tx *Tx, v *deploymentpb.Volume, b *volumepb.Backups) string {
 	what := fmt.Sprintf("missing on %s: that machine was removed or replaced, or the volume was deleted", v.GetHost())
 	if v.GetHasCopies() {
 		what = "missing: it was removed, or all machines with its copies were"
@@ -141,7 +148,7 @@ func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
 	if b.GetStatus().GetBackedUpAt() == nil {
 		return what + `. It has no backup; to go on without its data, run "waypoint up -volumes-here"`
 	}
-	return fmt.Sprintf("%s. Restore it with \"waypoint volume restore -host=HOST %s\"", what, v.GetName())
+	return Advising(tx, "volume", fmt.Sprintf("%s. Restore it with \"waypoint restore -host=HOST %s\"", what, v.GetName()))
 }
 
 // VolumeProblem says why a volume of a project or its backups need attention, or returns "". A missing volume
@@ -169,7 +176,7 @@ func (tx *Tx) MissingProblem(p *projectpb.Project, v *deploymentpb.Volume) strin
 	for _, app := range p.GetApps() {
 		ref := &apppb.Ref{Project: p.GetName(), App: app.GetName(), Workspace: v.GetWorkspace()}
 		if slices.ContainsFunc(tx.Deployments(ref, false, 0), writes) {
-			return missingText(v, tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()))
+			return missingText(tx, v, tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()))
 		}
 	}
 	return ""

@@ -120,8 +120,9 @@ func (c *journalCall) takeRounds() (*linkpb.JournalResponse, error) {
 			p.round = taken.round
 			first.OneInstant = first.GetOneInstant() && c.instants == 1 && !taken.isTorn
 		}
-		isKept := keepForJournal(p.writer, rounds{p.parent, p.round}, func(j *journalRounds) {
-			if p.parent != j.parent || p.parent == p.round {
+		needed := slices.DeleteFunc(rounds{p.parent, p.round}, round.isZero) // A volume that joins has no parent.
+		isKept := keepForJournal(p.writer, needed, func(j *journalRounds) {
+			if p.parent != j.parent || p.parent == p.round || p.parent.isZero() {
 				j.since = time.Now()
 			}
 			j.parent = p.parent

@@ -102,6 +102,7 @@ func (s *Service) addJournals(ctx context.Context, tx *state.Tx, all []*checkpoi
 	}
 	for _, w := range journaled {
 		progress := byWorkspace[state.WorkspaceOf(w)]
+		w.WithoutJournal = tx.Checkpoint(w.GetCheckpointId()).WithoutJournal()
 		w.JournalNote = progress.GetNote()
 		if progress == nil {
 			w.JournalNote = "its state is unknown, because the leader has not said"

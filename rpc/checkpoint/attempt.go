@@ -114,7 +114,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 			return err
 		}
 		if engine.Traits().Snapshots {
-			if len(c.GetVolumes())+len(c.GetDatabases()) > 1 {
+			if len(c.GetVolumes())+len(c.GetDatabases()) > 1 && !db.GetRecord().GetSpec().GetCache() {
 				a.note("database %s is copied at a time of its own, as Redis always is", db.GetName())
 			}
 			continue

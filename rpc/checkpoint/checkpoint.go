@@ -76,7 +76,7 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 		job := tx.Job(call.From(ctx).Attempt.GetJobId())
 		spec := job.GetSpec()
 		workspace := state.CheckpointSource(spec)
-		skipsBroken := req.GetSkipBroken() && (spec.BacksUpWorkspace() || spec.GetCheckpoint().GetRestore().GetForce())
+		skipsBroken := req.GetSkipBroken() && (spec.BacksUpWorkspace() || spec.IsForcedRestore())
 		check := func(c *checkpointpb.Checkpoint) error {
 			if skipsBroken {
 				return nil

@@ -134,7 +134,9 @@ func (s *Service) Read(req *journalpb.ReadRequest, stream journalpb.JournalServi
 		return err
 	}
 	verified := func() error { return stream.Send(&journalpb.ReadResponse{Verified: true}) }
-	err = j.Replay(ctx, segment, last, base.Volume(job.GetSpec().GetVolume()).GetId(), dataWriter{stream}, verified)
+	name := job.GetSpec().GetVolume()
+	volume := cmp.Or(req.GetPoint().JoinOf(name), &journalpb.Join{Id: base.Volume(name).GetId()})
+	err = j.Replay(ctx, segment, last, volume, dataWriter{stream}, verified)
 	if journal.IsFault(err) {
 		return errs.New(errs.Conflict, "%v: repeat the command, which then ends at the last good point", err)
 	}
@@ -147,7 +149,7 @@ func mayRead(tx *state.Tx, job *jobpb.Job, point *journalpb.Point, base *checkpo
 		return job.GetSpec().IsPart() && tx.WholeOf(job) != nil && proto.Equal(own, point)
 	}
 	ref, _, ok := pastOf(tx, job)
-	return ok && slices.Contains(tx.OwnCheckpoints(ref.Project, ref.Workspace), base)
+	return ok && len(point.GetJoins()) == 0 && slices.Contains(tx.OwnCheckpoints(ref.Project, ref.Workspace), base)
 }
 
 func (s *Service) journalOf(tx *state.Tx, base *checkpointpb.Checkpoint) (journal.Journal, error) {

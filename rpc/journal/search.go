@@ -52,7 +52,7 @@ func (s *Service) searchAmong(
 	if err != nil {
 		return nil, err
 	}
-	search := search{base: base, saved: saved, volume: volume, entries: chain.Entries}
+	search := search{tx: tx, base: base, saved: saved, volume: volume, entries: chain.Entries}
 	found := search.lastPoint()
 	if chain.Fault != nil {
 		found.Fault = chain.Fault.Error()
@@ -114,6 +114,7 @@ func (s *Service) follow(ctx context.Context, tx *state.Tx, base *checkpointpb.C
 
 // search chooses among the entries that follow a base.
 type search struct {
+	tx      *state.Tx
 	base    *checkpointpb.Checkpoint
 	saved   []*checkpointpb.Checkpoint // of the workspace
 	volume  string                     // empty for the whole workspace
@@ -126,7 +127,7 @@ func (s search) lastPoint() *journalpb.Found {
 		if e.Name.IsBase() {
 			continue
 		}
-		releases, misfit := s.releasesOf(e)
+		releases, misfit := s.releasesAt(i)
 		if misfit != "" {
 			found.Limit = misfit
 			continue
@@ -139,10 +140,12 @@ func (s search) lastPoint() *journalpb.Found {
 	return found
 }
 
-// releasesOf returns the saved checkpoint with which an entry can be restored, or why there is none.
-func (s search) releasesOf(e journal.Entry) (_ *checkpointpb.Checkpoint, misfit string) {
+// releasesAt returns the backup or the outline with which the entry with an index can be restored, or why there is none.
+func (s search) releasesAt(index int) (_ *checkpointpb.Checkpoint, misfit string) {
+	e := s.entries[index]
 	if s.volume != "" {
-		if e.Volume(s.volume).GetId() != s.base.Volume(s.volume).GetId() {
+		id := e.Volume(s.volume).GetId()
+		if id != s.base.Volume(s.volume).GetId() || s.lastJoin(index, s.volume) != nil {
 			return nil, "volume " + s.volume + " is not in the journal"
 		}
 		return s.base, ""
@@ -150,12 +153,41 @@ func (s search) releasesOf(e journal.Entry) (_ *checkpointpb.Checkpoint, misfit 
 	if len(e.GetDeployments()) == 0 && len(s.base.GetApps()) > 0 {
 		return nil, "no app served then"
 	}
-	for _, c := range s.saved[slices.Index(s.saved, s.base):] {
-		if c.IsWhole() && journal.Misfit(e.Entry, s.base, c) == "" {
+	candidates := s.saved[slices.Index(s.saved, s.base):]
+	if outline := s.tx.Checkpoint(e.GetOutlineId()); outline != nil {
+		candidates = slices.Concat([]*checkpointpb.Checkpoint{outline}, candidates)
+	}
+	for _, c := range candidates {
+		if c.IsWhole() && s.misfit(index, c) == "" {
 			return c, ""
 		}
 	}
-	return nil, journal.Misfit(e.Entry, s.base, s.base)
+	return nil, s.misfit(index, candidates[0])
+}
+
+// misfit is journal.Misfit for the entry with an index. The files of each volume must also have a beginning.
+func (s search) misfit(index int, releases *checkpointpb.Checkpoint) string {
+	if misfit := journal.Misfit(s.entries[index].Entry, s.base, releases); misfit != "" {
+		return misfit
+	}
+	for _, v := range releases.GetVolumes() {
+		first := s.base.Volume(v.GetName())
+		isInBase := first.GetId() == v.GetId() && first.GetRepository().GetStore().GetGateway()
+		if v.GetBackupId() != "" && !isInBase && s.lastJoin(index, v.GetName()) == nil {
+			return "volume " + v.GetName() + " is not in the journal"
+		}
+	}
+	return ""
+}
+
+// lastJoin returns where a volume has last joined the chain between the base and the entry with an index, or nil.
+func (s search) lastJoin(index int, name string) *journalpb.Join {
+	for _, e := range slices.Backward(s.entries[1 : index+1]) {
+		if v := e.Volume(name); v != nil && v.GetParent() == nil {
+			return &journalpb.Join{Id: v.GetId(), Name: name, Sequence: e.Name.Sequence}
+		}
+	}
+	return nil
 }
 
 // pointAt returns the point of the entry with an index.
@@ -171,6 +203,11 @@ func (s search) pointAt(index int) *journalpb.Point {
 	}
 	if s.volume != "" {
 		return point
+	}
+	for _, v := range last.GetVolumes() {
+		if join := s.lastJoin(index, v.GetName()); join != nil {
+			point.Joins = append(point.Joins, join)
+		}
 	}
 	point.Inexact = s.inexact(last)
 	for _, db := range s.base.GetDatabases() {
@@ -189,18 +226,19 @@ func (s search) pointAt(index int) *journalpb.Point {
 // inexact says why the whole workspace would not be of one instant after a restore to an entry.
 func (s search) inexact(e journal.Entry) []string {
 	reasons := slices.Clone(e.GetInexact())
-	for _, db := range s.base.GetDatabases() {
-		if db.GetLsn() == "" && db.GetRepository() != nil {
-			reasons = append(reasons, "database "+db.GetName()+" is Redis, which has no journal and comes from the backup before")
-		}
+	for _, part := range s.base.WithoutJournal() {
+		reasons = append(reasons, part+" is Redis, which has no journal and comes from the backup before")
 	}
 	return reasons
 }
 
 // exactUpTo returns the time of the last state up to the entry with an index that is of one instant, or nil.
 func (s search) exactUpTo(index int) *timestamppb.Timestamp {
-	for _, e := range slices.Backward(s.entries[:index+1]) {
-		if _, misfit := s.releasesOf(e); !e.Name.IsBase() && misfit == "" && len(s.inexact(e)) == 0 {
+	for i, e := range slices.Backward(s.entries[:index+1]) {
+		if e.Name.IsBase() || len(s.inexact(e)) > 0 {
+			continue
+		}
+		if _, misfit := s.releasesAt(i); misfit == "" {
 			return timestamppb.New(e.Name.Time())
 		}
 	}

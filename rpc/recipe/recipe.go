@@ -18,6 +18,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
+	"waypoint/internal/bucket/blobs"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -57,6 +58,11 @@ func (s *Service) Put(ctx context.Context, req *recipepb.PutRequest) (*recipepb.
 	if err := names.Origin(given.GetOrigin()); err != nil {
 		return nil, err
 	}
+	if saved := given.GetSavedImage(); saved != nil {
+		if _, err := blobs.ParseDigest(saved.GetDigest()); err != nil {
+			return nil, err
+		}
+	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -70,6 +76,7 @@ func (s *Service) Put(ctx context.Context, req *recipepb.PutRequest) (*recipepb.
 	}
 	row := &recipepb.Recipe{Image: given.GetImage(), SourceImage: given.GetSourceImage(), LeftOut: given.GetLeftOut()}
 	row.Origin = given.GetOrigin()
+	row.SavedImage = given.GetSavedImage()
 	row.Sealed, err = s.cfg.Keyring.Seal(req.GetContent(), aad, call.From(ctx).RequestID)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt the settings of the version: %w", err)
@@ -151,7 +158,7 @@ func (s *Service) Open(ctx context.Context, req *recipepb.OpenRequest) (*recipep
 	if job.GetSpec().BacksUpWorkspace() {
 		c = tx.CheckpointOf(job)
 	}
-	if spec := job.GetSpec(); spec.AboutImages() {
+	if spec := job.GetSpec(); spec.AboutImages() || spec.Redeploys() {
 		c = tx.DraftCheckpoint(spec.GetProject(), spec.GetWorkspace())
 	}
 	hasRecipe := func(app *checkpointpb.App) bool { return app.GetDeploymentId() == req.GetId() }

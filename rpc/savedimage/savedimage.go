@@ -55,6 +55,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) {
 
 // caller is a calling job, with what its call needs.
 type caller struct {
+	job    *jobpb.Job
 	spec   *jobpb.Spec
 	tx     *state.Tx // shows all workspaces, because a job may restore the checkpoint of another one
 	client *bucket.Client
@@ -66,7 +67,8 @@ func (s *Service) admit(ctx context.Context, allows func(*caller) bool) (*caller
 	if err != nil {
 		return nil, err
 	}
-	c := &caller{spec: tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec(), tx: tx.For(access.Everything())}
+	job := tx.Job(call.From(ctx).Attempt.GetJobId())
+	c := &caller{job: job, spec: job.GetSpec(), tx: tx.For(access.Everything())}
 	if !allows(c) {
 		return nil, errs.New(errs.PermissionDenied, "only a job that saves or restores a checkpoint reaches its images")
 	}
@@ -74,7 +76,7 @@ func (s *Service) admit(ctx context.Context, allows func(*caller) bool) (*caller
 	return c, err
 }
 
-func (c *caller) saves() bool { return c.spec.SavesCheckpoint() }
+func (c *caller) saves() bool { return c.spec.SavesCheckpoint() || state.SavesImages(c.tx, c.job) }
 
 // reads reports whether the job restores a checkpoint, or saves the checkpoint's workspace.
 func (c *caller) reads(id string) bool {
@@ -82,7 +84,7 @@ func (c *caller) reads(id string) bool {
 	if saved == nil || saved.GetProject() != c.spec.GetProject() {
 		return false
 	}
-	if c.saves() {
+	if c.spec.SavesCheckpoint() {
 		return c.continues(saved)
 	}
 	return c.spec.GetCheckpoint().GetId() == id
@@ -98,7 +100,7 @@ func (c *caller) store(folder string) blobs.Store {
 	return blobs.Store{Client: c.client, Folder: folder}
 }
 
-// FindImage looks for an image in the saved checkpoints of the workspace that the calling job saves.
+// FindImage looks for an image in the backups and outlines of the workspace that the calling job saves.
 func (s *Service) FindImage(
 	ctx context.Context, req *checkpointpb.FindImageRequest,
 ) (*checkpointpb.FindImageResponse, error) {
@@ -106,13 +108,12 @@ func (s *Service) FindImage(
 	if err != nil {
 		return nil, err
 	}
-	isWanted := func(image *checkpointpb.Image) bool { return image.GetName() == req.GetName() }
-	for _, saved := range slices.Backward(c.tx.Checkpoints(c.spec.GetProject(), c.spec.GetWorkspace())) {
-		at := slices.IndexFunc(saved.GetImages(), isWanted)
-		if at < 0 || !c.continues(saved) {
+	all := append(state.Outlines(c.tx, state.WorkspaceOf(c.spec)), c.tx.Checkpoints(c.spec.GetProject(), c.spec.GetWorkspace())...)
+	for _, saved := range slices.Backward(all) {
+		image := saved.Image(req.GetName())
+		if image == nil || !c.continues(saved) {
 			continue
 		}
-		image := saved.GetImages()[at]
 		if c.store(saved.GetFolder()).Check(ctx, image) != nil {
 			break // The job saves the image again, and meets the failure itself if the bucket is away.
 		}

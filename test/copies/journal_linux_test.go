@@ -107,6 +107,10 @@ func TestTheJournalGetsOnlyTheChangesAlsoFromAnotherWriter(t *testing.T) {
 		}
 	}
 	wantContent(t, filepath.Join(f.dir, "ballast"), content)
+
+	joined := &follower{cluster: f.cluster, dir: t.TempDir()} // Without a parent, the stream has all files.
+	joined.wants(names...)
+	wantContent(t, filepath.Join(joined.dir, "ballast"), content)
 }
 
 func TestTheJournalFollowsARestore(t *testing.T) {

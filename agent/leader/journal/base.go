@@ -76,7 +76,7 @@ func (f *follower) appendBase(ctx context.Context, b *base) error {
 }
 
 func (f *follower) writeBase(ctx context.Context, tx *state.Tx, b *base, goesOn bool) error {
-	e := f.following()
+	e := f.following(b.volumes)
 	e.Name.Millis = journal.Millis(b.checkpoint.GetTakenAt().AsTime())
 	e.Name.Segment = journal.Segment{Sequence: e.Name.Sequence, Millis: e.Name.Millis, BaseID: b.checkpoint.GetId()}
 	if !goesOn {
@@ -108,18 +108,21 @@ func (f *follower) recordBase(ctx context.Context) error {
 	return setBase(ctx, f.term, c.GetId(), &journalpb.Base{Folder: f.folder, Segment: segment.String(), Chain: f.head.GetChain()})
 }
 
-// isOnChain reports whether the head's chain has passed through a checkpoint.
-func (f *follower) isOnChain(c *checkpointpb.Checkpoint) bool {
-	return c.GetJournal().GetFolder() == f.folder && c.GetJournal().GetChain() == f.head.GetChain()
+// isOnChain reports whether a chain in a folder has passed through a checkpoint.
+func isOnChain(c *checkpointpb.Checkpoint, folder string, chain uint64) bool {
+	return c.GetJournal().GetFolder() == folder && c.GetJournal().GetChain() == chain
 }
 
 // whyCut says why no entry with some volumes can follow the head, or returns nil.
 func (f *follower) whyCut(tx *state.Tx, volumes []*copiespb.Volume) error {
+	isBase := func(c *checkpointpb.Checkpoint) bool { return isOnChain(c, f.folder, f.head.GetChain()) }
 	isSame := func(v *copiespb.Volume, followed *journalpb.Volume) bool { return v.GetId() == followed.GetId() }
+	isTooLargeToJoin := func(v *copiespb.Volume) bool { return f.parentOf(v) == nil && v.Bytes() > journal.MaxBytes }
+	mayChange := goesThroughChanges(tx) && !slices.ContainsFunc(volumes, isTooLargeToJoin)
 	switch {
-	case !slices.ContainsFunc(f.backups(tx), f.isOnChain):
+	case !slices.ContainsFunc(f.backups(tx), isBase):
 		return errors.New("it waits for a backup from which it can go on")
-	case !slices.EqualFunc(volumes, f.head.GetVolumes(), isSame):
+	case !mayChange && !slices.EqualFunc(volumes, f.head.GetVolumes(), isSame):
 		return errors.New("it waits for a new backup, because the workspace has other volumes now")
 	}
 	return nil

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -203,12 +204,15 @@ func (s *shop) restore(until time.Time) (string, *journalpb.Found) {
 		return "none", found
 	}
 	var text strings.Builder
-	text.WriteString(s.bases[found.GetPoint().GetBaseId()])
+	join := found.GetPoint().JoinOf("data")
+	if join == nil {
+		text.WriteString(s.bases[found.GetPoint().GetBaseId()])
+	}
 	segment, _ := journal.ParseSegment(s.Store.Read().Checkpoint(found.GetPoint().GetBaseId()).GetJournal().GetSegment())
 	last, _ := journal.ParseName(found.GetPoint().GetEntry())
 	j, err := s.journal()
 	must.NoError(s, err)
-	must.NoError(s, j.Replay(s.Context(), segment, last, s.volumeID, &text, func() error { return nil }))
+	must.NoError(s, j.Replay(s.Context(), segment, last, cmp.Or(join, &journalpb.Join{Id: s.volumeID}), &text, func() error { return nil }))
 	return text.String(), found
 }
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/agent/leader"
-	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/backoff"
@@ -24,6 +24,9 @@ import (
 const (
 	// stepLimit ends the upload of an entry at a store that hardly answers.
 	stepLimit = 10 * time.Minute
+	// largeLimit is journal.Journal.LargeLimit. A search must read such an entry within backup.SearchLimit, and the backup
+	// that takes the place of a larger one saves sending its bytes twice.
+	largeLimit = 3 * time.Minute
 	// minRetry is the first pause after a failure.
 	minRetry = 500 * time.Millisecond
 	// earlyShare is the part of the interval by which entries come early, besides the time that the last one took to read:
@@ -153,8 +156,18 @@ func (f *follower) step(ctx context.Context, base *base) error {
 }
 
 func (f *follower) journal() (journal.Journal, error) {
-	client, err := f.task.cfg.Client(f.task.cfg.Store.Read())
-	return journal.Journal{Client: client, Folder: f.folder, Project: f.ref.Project, Workspace: f.ref.Workspace}, err
+	tx := f.task.cfg.Store.Read()
+	client, err := f.task.cfg.Client(tx)
+	j := journal.Journal{Client: client, Folder: f.folder, Project: f.ref.Project, Workspace: f.ref.Workspace}
+	if goesThroughChanges(tx) {
+		j.LargeLimit = largeLimit
+	}
+	return j, err
+}
+
+// goesThroughChanges reports whether all servers can read large entries, and chains that volumes join and leave.
+func goesThroughChanges(tx *state.Tx) bool {
+	return tx.Meta().NodeVersion >= 8
 }
 
 // open looks up where an earlier leader has left the journal. Only this lists the bucket.
@@ -196,7 +209,8 @@ func (f *follower) appendPresent(ctx context.Context) error {
 		f.databases.archive(ctx)
 		return f.askForBase(ctx, tx)
 	}
-	e := f.following()
+	e := f.following(volumes)
+	e.OutlineId = ProvideOutline(ctx, f.term, tx, f.ref)
 	e.Deployments = servingDeployments(tx, f.ref)
 	rounds, err := openRounds(ctx, f.task, tx, volumes, e.Entry)
 	if err != nil {
@@ -229,7 +243,7 @@ func (f *follower) appendPresent(ctx context.Context) error {
 }
 
 // following returns the next entry of the head's segment. Its volumes have no rounds yet.
-func (f *follower) following() journal.Entry {
+func (f *follower) following(volumes []*copiespb.Volume) journal.Entry {
 	e := journal.Entry{
 		Name:  journal.Name{Segment: f.head.Name.Segment, Sequence: f.head.Name.Sequence + 1, Generation: f.generation},
 		Entry: &journalpb.Entry{Parent: f.head.Name.String(), Chain: f.head.GetChain()},
@@ -239,10 +253,18 @@ func (f *follower) following() journal.Entry {
 		every := backup.JournalEvery(f.task.cfg.Store.Read().Bucket())
 		e.GapSince = timestamppb.New(clock.Later(f.checkedAt, f.head.Name.Time()).Add(every))
 	}
-	for _, v := range f.head.GetVolumes() {
-		e.Volumes = append(e.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Parent: v.GetRound()})
+	for _, v := range volumes {
+		e.Volumes = append(e.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Parent: f.parentOf(v)})
 	}
 	return e
+}
+
+// parentOf returns the round that the head has of a volume, or nil if that volume joins the chain.
+func (f *follower) parentOf(v *copiespb.Volume) *copiespb.Round {
+	if last := f.head.Volume(v.GetName()); last.GetId() == v.GetId() {
+		return last.GetRound()
+	}
+	return nil
 }
 
 // isNews reports whether an entry has anything that no point has. The entry of a base is no point.
@@ -251,6 +273,8 @@ func (f *follower) isNews(e journal.Entry) bool {
 		return a.GetDatabaseId() == b.GetDatabaseId() && a.GetLsn() == b.GetLsn() && a.GetTimeline() == b.GetTimeline()
 	}
 	return len(e.Changed()) > 0 ||
+		len(e.GetVolumes()) != len(f.head.GetVolumes()) ||
+		(e.GetOutlineId() != "" && e.GetOutlineId() != f.head.GetOutlineId()) ||
 		(f.head.Name.IsBase() && len(f.head.Changed()) > 0) ||
 		!slices.EqualFunc(e.GetDatabases(), f.head.GetDatabases(), isSame) ||
 		!maps.Equal(e.GetDeployments(), f.head.GetDeployments())
@@ -300,36 +324,6 @@ func (f *follower) askForBase(ctx context.Context, tx *state.Tx) error {
 	}
 	f.status.wantBase(tx, f.task.cfg.Now(), errors.Is(f.cut, journal.ErrTooLarge))
 	return f.cut
-}
-
-// noteReach notes up to when the bucket alone could restore the workspace, whose present data an entry describes.
-func (f *follower) noteReach(e journal.Entry) {
-	tx := f.task.cfg.Store.Read()
-	var newestBase, base, named *checkpointpb.Checkpoint
-	for _, c := range tx.OwnCheckpoints(f.ref.Project, f.ref.Workspace) {
-		if f.isOnChain(c) && c.IsWhole() {
-			newestBase = c
-		}
-		if slices.Contains(tx.Bucket().GetManifestCheckpoints(), c.GetId()) {
-			base = newestBase
-			named = c
-		}
-	}
-	if base == nil {
-		f.status.noteReach(time.Time{}, "its first backup is not complete yet")
-		return
-	}
-	if misfit := journal.Misfit(e.Entry, base, named); misfit != "" {
-		f.status.noteReach(time.Time{}, misfit)
-		return
-	}
-	reach := e.Name.Time()
-	for _, position := range e.GetDatabases() {
-		if at := position.GetReadAt().AsTime(); at.Before(reach) {
-			reach = at
-		}
-	}
-	f.status.noteReach(reach, f.databases.failure())
 }
 
 func servingDeployments(tx *state.Tx, ref state.WorkspaceRef) map[string]string {

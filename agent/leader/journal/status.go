@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -34,9 +35,10 @@ type status struct {
 	limit   string    // why the entries do not extend reach
 	failure string    // why the last step has written no entry
 
-	workedAt  time.Time // when the follower last had nothing to do
-	problem   string
-	problemAt time.Time
+	isPromised bool      // a limit that lasts is a problem
+	workedAt   time.Time // up to when the workspace could be restored, or nobody expected that
+	problem    string
+	problemAt  time.Time
 
 	baseDueAt time.Time // zero if no backup is wanted
 	basePause time.Duration
@@ -62,15 +64,19 @@ func (s *status) noteResult(err error, now time.Time, every time.Duration) bool 
 	if err != nil {
 		s.failure = displayText(err.Error())
 	}
-	if err == nil || errors.As(err, new(pause)) {
+	isBehind := s.limit != "" && s.isPromised
+	if (err == nil && !isBehind) || errors.As(err, new(pause)) {
 		s.workedAt = now
+	}
+	s.workedAt = clock.Later(s.workedAt, s.reach)
+	if now.Sub(s.workedAt) < stallLimit+every {
 		s.problem = ""
 		return false
 	}
-	if now.Sub(s.workedAt) < stallLimit+every || now.Sub(s.problemAt) < stallLimit {
+	if now.Sub(s.problemAt) < stallLimit {
 		return false
 	}
-	s.problem = s.failure
+	s.problem = cmp.Or(s.failure, s.limit)
 	s.problemAt = now
 	return true
 }
@@ -80,9 +86,10 @@ func displayText(text string) string {
 }
 
 // noteReach notes up to when the bucket could restore the workspace, and why not up to now.
-func (s *status) noteReach(reach time.Time, limit string) {
+func (s *status) noteReach(reach time.Time, limit string, isPromised bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.isPromised = isPromised
 	s.reach = clock.Later(s.reach, reach)
 	s.limit = displayText(limit)
 }

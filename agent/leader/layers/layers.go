@@ -45,7 +45,7 @@ func (p Pruner) Run(ctx context.Context, _ leader.Term) error {
 	return ctx.Err()
 }
 
-// Prune makes one attempt. It gives way to backups, which may count on a layer before a checkpoint names it.
+// Prune makes one attempt. It gives way to the jobs that may count on a layer before the state names it.
 func (p Pruner) Prune(ctx context.Context) (isDone bool, err error) {
 	tx := p.Store.Read()
 	if !mayPrune(tx) {
@@ -74,18 +74,23 @@ func (p Pruner) Prune(ctx context.Context) (isDone bool, err error) {
 
 func mayPrune(tx *state.Tx) bool {
 	active := tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}})
-	saves := func(job *jobpb.Job) bool { return job.GetSpec().SavesCheckpoint() }
+	saves := func(job *jobpb.Job) bool { return job.GetSpec().SavesCheckpoint() || state.SavesImages(tx, job) }
 	return tx.Bucket().Writable() && !tx.Bucket().Restoring() && !slices.ContainsFunc(active, saves)
 }
 
-// savedImages returns the sorted digests of the images that checkpoints have in the cluster's own folder.
+// savedImages returns the sorted digests of the images that checkpoints, outlines and recipes have in the cluster's own folder.
 func savedImages(tx *state.Tx) (digests []string) {
-	for _, c := range tx.Checkpoints("", "") {
+	for _, c := range append(tx.Checkpoints("", ""), state.Outlines(tx, state.WorkspaceRef{})...) {
 		if c.GetFolder() != tx.Bucket().GetFolder() {
 			continue
 		}
 		for _, image := range c.GetImages() {
 			digests = append(digests, image.GetDigest())
+		}
+	}
+	for _, recipe := range tx.Recipes() {
+		if recipe.GetSavedImage() != nil && recipe.GetSavedFolder() == tx.Bucket().GetFolder() {
+			digests = append(digests, recipe.GetSavedImage().GetDigest())
 		}
 	}
 	slices.Sort(digests)

@@ -93,7 +93,7 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 }
 
 // essentials returns a text that changes when a new manifest must not wait: with the bucket, the keys, the addresses
-// at which a restore looks for a living cluster, the workspaces, their saved checkpoints, and what those lack.
+// at which a restore looks for a living cluster, the workspaces, their backups and outlines, and what those lack.
 func essentials(tx *state.Tx) string {
 	parts := []any{
 		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(), tx.Bucket().GetSuccessor().GetFolder(),
@@ -104,7 +104,8 @@ func essentials(tx *state.Tx) string {
 	}
 	for _, site := range tx.SitesToRestore() {
 		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut())
-		parts = append(parts, tx.Checkpoint(site.GetCheckpointId()).GetJournal().GetSegment())
+		saved := tx.Checkpoint(site.GetCheckpointId())
+		parts = append(parts, saved.GetJournal().GetSegment(), state.LastOutline(tx, saved).GetId())
 	}
 	return fmt.Sprintln(parts...)
 }
@@ -141,10 +142,10 @@ func (t Task) save(ctx context.Context, term leader.Term) bool {
 	tx, now := snapshot.Tx(), t.Now()
 	m := &checkpointpb.Manifest{Id: ids.At(now), ClusterId: tx.Meta().ClusterID, TakenAt: timestamppb.New(now)}
 	report := &commandpb.ManifestReport{Folder: tx.Bucket().GetFolder(), TakenAt: m.GetTakenAt()}
+	report.CheckpointIds = state.ManifestCheckpoints(tx)
 	for _, site := range tx.SitesToRestore() {
 		if id := site.GetCheckpointId(); id != "" {
 			m.Checkpoints = append(m.Checkpoints, tx.Checkpoint(id).WithoutSecrets())
-			report.CheckpointIds = append(report.CheckpointIds, id)
 		}
 	}
 	attempt, cancel := context.WithTimeout(ctx, attemptLimit)

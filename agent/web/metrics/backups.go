@@ -96,5 +96,29 @@ func (c Config) backups() []family {
 			func(b backedUp) float64 { return float64(b.status.GetTestedAt().GetSeconds()) }),
 		each("waypoint_backup_test_late", "1 if the last restore test has failed or is more than 8 days old.",
 			func(b backedUp) float64 { return number(b.alarm.TestLate) }),
+		gauges("waypoint_backup_restorable_timestamp_seconds",
+			"Time of the oldest part that the bucket alone would bring back, with the journal; 0 if there is none.",
+			c.emitRestorable, "project", "workspace"),
+	}
+}
+
+func (c Config) emitRestorable(emit emit) {
+	tx := c.Store.Read()
+	if !c.leads() || tx.BucketObstacle() != "" {
+		return
+	}
+	journalTo := map[state.WorkspaceRef]int64{}
+	for _, progress := range c.Journals() {
+		journalTo[state.WorkspaceOf(progress)] = progress.GetRestorableTo().GetSeconds()
+	}
+	for _, b := range tx.WorkspaceBackups("") {
+		ref := state.WorkspaceOf(b.Draft)
+		seconds := b.Restorable.GetTakenAt().GetSeconds()
+		if b.Restorable != nil && len(b.Restorable.WithoutJournal()) == 0 {
+			seconds = max(seconds, journalTo[ref])
+		}
+		if b.Covered {
+			emit(float64(seconds), ref.Project, ref.Workspace)
+		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/journalpb"
 	"waypoint/cluster"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -37,6 +38,7 @@ type Config struct {
 	Execs     *exec.Sessions
 	Archives  func() *clusterpb.ArchiveStatus // returns nil if the node saves no archives by itself
 	Logs      func() *clusterpb.LogStatus     // returns nil if the node has neither a log history nor log drains
+	Journals  func() []*journalpb.Progress    // returns nothing unless the node leads
 	Calls     prometheus.Collector            // durations of gRPC calls
 	URLs      prometheus.Collector            // requests at URLs of apps
 	// AuditDropped counts the lines that are missing in the audit log. It is nil if the audit log is off.

@@ -170,9 +170,9 @@ func (j Journal) readAll(ctx context.Context, names []Name) ([]Entry, []error) {
 }
 
 // Replay passes the streams of a volume from a base up to an entry to receive, in their order. After each it calls
-// verified. Until then, the stream may be damaged or forged.
+// verified. Until then, the stream may be damaged or forged. The streams from before the volume's join are left out.
 func (j Journal) Replay(
-	ctx context.Context, base Segment, last Name, volumeID string, receive io.Writer, verified func() error,
+	ctx context.Context, base Segment, last Name, volume *journalpb.Join, receive io.Writer, verified func() error,
 ) error {
 	names, err := j.list(ctx, base, last.Time())
 	if err != nil {
@@ -189,7 +189,7 @@ func (j Journal) Replay(
 	for i := 1; i <= end; i++ {
 		hasStream := false
 		e, err := j.Read(ctx, names[i], func(v *journalpb.Volume, stream io.Reader) error {
-			if v.GetId() != volumeID {
+			if v.GetId() != volume.GetId() || names[i].Sequence < volume.GetSequence() {
 				return nil
 			}
 			hasStream = true

@@ -8,18 +8,17 @@ import (
 )
 
 // Misfit says why an entry cannot bring back its whole workspace, or returns "". The files would come from the saved
-// checkpoint base, and the releases from the saved checkpoint releases, which may be the same one.
+// checkpoint base, and the releases from the backup or the outline releases, which may be the same one.
 func Misfit(e *journalpb.Entry, base, releases *checkpointpb.Checkpoint) string {
 	if !maps.Equal(releases.Deployments(), e.GetDeployments()) {
 		return "no backup has the versions that served then"
 	}
 	for _, v := range releases.GetVolumes() {
-		first := base.Volume(v.GetName())
 		switch {
 		case v.GetBackupId() == "":
 		case v.GetId() == "" || !v.GetRepository().GetStore().GetGateway():
 			return "volume " + v.GetName() + " is a plain volume or has a bucket of its own, and so has no journal"
-		case first.GetId() != v.GetId() || first.GetBackupId() == "" || e.Volume(v.GetName()).GetId() != v.GetId():
+		case e.Volume(v.GetName()).GetId() != v.GetId():
 			return "volume " + v.GetName() + " is not in the journal"
 		}
 	}

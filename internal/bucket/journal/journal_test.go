@@ -100,7 +100,7 @@ func (w *written) follow(base, until int) Chain {
 // replay returns the streams of the volume "rows", each with a period once it is verified.
 func (w *written) replay(base, last int) (string, error) {
 	var got strings.Builder
-	err := w.Replay(w.Context(), w.names[base].Segment, w.names[last], "rows", &got, func() error { return got.WriteByte('.') })
+	err := w.Replay(w.Context(), w.names[base].Segment, w.names[last], &journalpb.Join{Id: "rows"}, &got, func() error { return got.WriteByte('.') })
 	return got.String(), err
 }
 
@@ -248,13 +248,20 @@ func TestMemoryDoesNotGrowWithAnEntry(t *testing.T) {
 	}
 }
 
-func TestATooLargeEntryIsRefused(t *testing.T) {
+func TestALargeEntryNeedsTime(t *testing.T) {
 	w := newWritten(t)
+	large := make([]byte, SmallBytes)
 	_, err := w.Write(t.Context(), w.next("A"), func(_ *journalpb.Volume, stream io.Writer) error {
-		_, err := stream.Write(make([]byte, MaxBytes))
+		_, err := stream.Write(large)
 		return err
 	})
 	if segments, _ := w.Segments(t.Context()); !errors.Is(err, ErrTooLarge) || len(segments) > 0 {
 		t.Errorf("the error is %v, and the bucket has %v", err, segments)
+	}
+	out := &sectionWriter{w: io.Discard, growsUntil: time.Now().Add(time.Hour)}
+	for i := 1; i <= MaxBytes/SmallBytes; i++ {
+		if _, err := out.Write(large); errors.Is(err, ErrTooLarge) != (i == MaxBytes/SmallBytes) {
+			t.Fatalf("with time enough, part %d gives %v", i, err)
+		}
 	}
 }

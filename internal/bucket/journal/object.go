@@ -11,13 +11,13 @@ import (
 	"hash"
 	"io"
 	"path"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/journalpb"
 	"waypoint/errs"
-	"waypoint/internal/amount"
 	"waypoint/internal/bucket"
 	"waypoint/internal/task"
 )
@@ -27,21 +27,25 @@ import (
 // of which begins with its length in four bytes. An empty chunk ends the section.
 
 const (
-	// MaxBytes is the size of the largest entry, before compression.
-	MaxBytes = 256 << 20
+	// SmallBytes is the size up to which an entry may take any time, and release 0.5 can read it.
+	SmallBytes = 256 << 20
+	// MaxBytes is the size of the largest entry. Both sizes count the bytes before compression.
+	MaxBytes = 16 << 30
 
 	maxHeader = 1 << 20
 	// window bounds the memory of the compression.
 	window = 1 << 20
 )
 
-// ErrTooLarge means that an entry would have more than MaxBytes.
-var ErrTooLarge = fmt.Errorf("more than %s have changed at once", amount.Bytes(MaxBytes))
+// ErrTooLarge means that an entry would have more than MaxBytes, or has used up Journal.LargeLimit.
+var ErrTooLarge = errors.New("too much has changed at once")
 
 // Journal is the journal of one workspace in one of the cluster's folders.
 type Journal struct {
 	Client                     *bucket.Client
 	Folder, Project, Workspace string
+	// LargeLimit is how long the upload of an entry may take if that has more than SmallBytes.
+	LargeLimit time.Duration
 }
 
 // Entry is an entry without its streams.
@@ -88,7 +92,7 @@ func (j Journal) encode(w io.Writer, e Entry, stream func(*journalpb.Volume, io.
 		return err
 	}
 	sum := sha256.New()
-	out := &sectionWriter{w: io.MultiWriter(compressor, sum)}
+	out := &sectionWriter{w: io.MultiWriter(compressor, sum), growsUntil: time.Now().Add(j.LargeLimit)}
 	if err := out.section(header); err != nil {
 		return err
 	}
@@ -186,8 +190,9 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 
 // sectionWriter makes a chunk of each write.
 type sectionWriter struct {
-	w     io.Writer
-	bytes int
+	w          io.Writer
+	bytes      int64
+	growsUntil time.Time
 }
 
 func (s *sectionWriter) Write(p []byte) (int, error) {
@@ -207,8 +212,8 @@ func (s *sectionWriter) section(last []byte) error {
 
 func (s *sectionWriter) chunk(data []byte) error {
 	length := binary.BigEndian.AppendUint32(nil, uint32(len(data)))
-	s.bytes += len(length) + len(data)
-	if s.bytes > MaxBytes {
+	s.bytes += int64(len(length) + len(data))
+	if s.bytes > MaxBytes || (s.bytes > SmallBytes && !time.Now().Before(s.growsUntil)) {
 		return ErrTooLarge
 	}
 	if _, err := s.w.Write(length); err != nil {

@@ -43,6 +43,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	if spec := job.GetSpec(); spec.ChangesVersion() || spec.ReadsProjectFile() { // A destroy leaves no images behind.
 		assign.Registration.KeptImages = state.KeptImages(tx, spec.GetProject(), spec.GetWorkspace())
 	}
+	assign.Registration.SavesImages = state.SavesImages(tx, job)
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
 		assign.Registration.UnguardedHosts = unguardedHosts(tx)
