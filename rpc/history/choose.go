@@ -231,7 +231,8 @@ func (w *workspace) withoutInstant(c *checkpointpb.Checkpoint) string {
 	}
 	for _, db := range c.GetDatabases() {
 		record := db.GetRecord()
-		if (isRedis(record) || db.GetFailure() != "") && !record.GetSpec().GetLeftOut() && !record.IsFormer() {
+		isNeeded := !record.GetSpec().GetLeftOut() && !record.IsFormer() && !isCache(record)
+		if (isRedis(record) || db.GetFailure() != "") && isNeeded {
 			return "database " + db.GetName()
 		}
 	}

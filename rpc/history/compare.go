@@ -49,7 +49,7 @@ func compareDatabases(tx *state.Tx, r *checkpointpb.Rollback, present *checkpoin
 	isKept := c.GetKept() != nil
 	for _, db := range c.GetDatabases() {
 		switch {
-		case db.GetRecord().IsFormer():
+		case db.GetRecord().IsFormer(), isCache(present.Database(db.GetName()).GetRecord()):
 		case db.GetRepository() != nil:
 			r.Databases = append(r.Databases, db.GetName())
 		case isKept && db.GetLsn() != "":
@@ -62,7 +62,7 @@ func compareDatabases(tx *state.Tx, r *checkpointpb.Rollback, present *checkpoin
 		}
 	}
 	for _, db := range present.GetDatabases() {
-		if c.Database(db.GetName()) == nil && !db.GetRecord().IsFormer() {
+		if c.Database(db.GetName()) == nil && !db.GetRecord().IsFormer() && !isCache(db.GetRecord()) {
 			r.Stays = append(r.Stays, "database "+db.GetName()+", which is newer than the backup")
 		}
 	}

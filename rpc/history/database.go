@@ -12,6 +12,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/database/members"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
@@ -24,8 +25,8 @@ type databasePlanner struct{ *planner }
 type databaseSource struct {
 	entry  *entry               // nil for a time in an archive
 	holder *databasepb.Database // has the archive; nil if only the bucket has it
-	at     time.Time
-	text   string // for display
+	at     time.Time            // zero for the end of the archive
+	text   string               // for display
 }
 
 // archiveAt returns the database whose archive has the rows that a name stood for at a time, or nil. The second result
@@ -93,9 +94,27 @@ func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) 
 	return source, nil
 }
 
+// wholeArchive returns all that the backups of a database have, or those at the request's location, up to its time if any.
+func (p databasePlanner) wholeArchive(name string) (databaseSource, error) {
+	source := databaseSource{holder: p.database(name), at: p.until, text: "the end of its backups"}
+	if source.holder == nil {
+		return source, errs.New(errs.Conflict, "database %s no longer exists: restore it without -as", name)
+	}
+	if !p.until.IsZero() {
+		source.text = p.timeAndAge(p.until) + ", from the backups"
+	}
+	source.text += prefixed(" in ", p.req.GetFrom())
+	return source, nil
+}
+
 // planDatabase plans the restore of one database.
 func (p databasePlanner) planDatabase(name string) error {
-	source, err := p.chooseForDatabase(name)
+	wantsAll := p.req.GetNewest() || (p.req.GetImage() != "" && chooser(p).isUnspecific())
+	choose := p.chooseForDatabase
+	if wantsAll || p.req.GetFrom() != "" {
+		choose = p.wholeArchive
+	}
+	source, err := choose(name)
 	if err != nil {
 		return err
 	}
@@ -104,7 +123,8 @@ func (p databasePlanner) planDatabase(name string) error {
 			return errs.New(errs.AlreadyExists, "there is a database %s already: choose another name with -as", as)
 		}
 		p.say("The new database %s gets the data that %s had at %s.", as, name, source.text)
-		p.plan.Done = fmt.Sprintf(`Look at the copy with "%s".`, p.command("database connect", as))
+		p.plan.Done = fmt.Sprintf(`Look at the copy with "%s". For the apps to use it, run "%s".`,
+			p.command("database connect", as), p.command("database replace", name, "-with="+as))
 		return p.addDatabaseCopy(name, as, source)
 	}
 	p.say("Database %s returns to %s.", name, source.text)
@@ -139,7 +159,10 @@ func (p databasePlanner) planDatabase(name string) error {
 
 // addDatabaseCopy appends the job that makes a new database with earlier data of the named one.
 func (p databasePlanner) addDatabaseCopy(name, as string, source databaseSource) error {
-	work := &jobpb.DatabaseWork{Name: source.holder.Name(), As: as, At: timestamppb.New(source.at)}
+	work := &jobpb.DatabaseWork{Name: source.holder.Name(), As: as, Image: p.req.GetImage(), From: p.req.GetFrom()}
+	if !source.at.IsZero() {
+		work.At = timestamppb.New(source.at)
+	}
 	if source.holder == nil {
 		if p.database(name) == nil {
 			return errs.New(errs.Conflict, "database %s no longer exists: restore it without -as", name)
@@ -147,7 +170,11 @@ func (p databasePlanner) addDatabaseCopy(name, as string, source databaseSource)
 		work.Name = name
 		work.From = source.entry.saved.Database(name).GetRepository().GetStore().Location()
 	}
-	p.addJob(jobpb.Operation_OPERATION_DATABASE_RESTORE).Database = work
+	spec := p.addJob(jobpb.Operation_OPERATION_DATABASE_RESTORE)
+	spec.Database = work
+	if source.holder != nil && !members.Status(p.tx, source.holder, p.now).Running() { // Its host may be lost.
+		spec.Target.Host = ""
+	}
 	return nil
 }
 

@@ -81,6 +81,9 @@ func load(tx *state.Tx, ref state.WorkspaceRef, isAdmin bool, now time.Time) *wo
 	for _, e := range w.entries {
 		w.describe(e)
 	}
+	for _, e := range w.entries {
+		e.Undo = w.undoOf(e)
+	}
 	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool {
 		return e.saved == nil && e.whole == nil && len(e.GetVolumes())+len(e.GetDatabases()) == 0
 	})
@@ -104,7 +107,7 @@ func (w *workspace) describe(e *entry) {
 	change := cmp.Or(c.GetKept(), c.GetOriginal().GetKept())
 	e.TakenAt = c.GetTakenAt()
 	e.Apps = c.GetApps()
-	e.JobId = c.GetJobId()
+	e.JobId = cmp.Or(c.GetForJobId(), c.GetJobId())
 	e.Target = c.GetTarget()
 	e.Deployments = change.GetDeployments()
 	e.Reason = reasonOf(c)
@@ -171,6 +174,7 @@ func (w *workspace) keepsDatabase(e *entry, name string) bool {
 
 // isOwn reports whether a checkpoint is of the workspace that exists now, and not of a destroyed one of its name.
 func (w *workspace) isOwn(c *checkpointpb.Checkpoint) bool {
+	c = cmp.Or(w.tx.Checkpoint(c.GetId()), c) // A point has given its copy a later time.
 	return c.GetProjectGeneration() == w.present.GetProjectGeneration() && w.tx.KeptSettings(c) == nil
 }
 

@@ -1,9 +1,12 @@
 package history
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"waypoint/api/bucketpb"
+	"waypoint/api/jobpb"
 	"waypoint/internal/access"
 )
 
@@ -27,4 +30,18 @@ func (p sitePlanner) backupOfLostCluster() *entry {
 		return nil
 	}
 	return chooser(p).newest(func(e *entry) bool { return e.whole != nil && e.whole.GetId() == sites[i].GetCheckpointId() })
+}
+
+// onlyGivesUp reports whether the user lets a workspace of a restored cluster go on without data that no backup has.
+func (p sitePlanner) onlyGivesUp() bool {
+	r := p.tx.WorkspaceRestore(p.Project, p.Workspace)
+	hasNoBackup := r.IsUnfinished() && r.GetCheckpointId() == "" && len(p.entries) == 0
+	return p.req.GetStartEmpty() && chooser(p).isUnspecific() && p.req.GetAs() == "" && (hasNoBackup || r.ServesWithLosses())
+}
+
+func (p sitePlanner) planEmptyStart() {
+	lost := p.tx.WorkspaceRestore(p.Project, p.Workspace).Lost()
+	p.say("Workspace %s goes on without %s. Nothing else changes.", p.Workspace, cmp.Or(lost, "its data"))
+	p.plan.Done = fmt.Sprintf(`In workspace %s, the data without a backup starts empty. Deploy it with "waypoint up".`, p.Workspace)
+	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = &jobpb.CheckpointWork{StartEmpty: true}
 }

@@ -43,19 +43,29 @@ func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 	if err := checkRequest(req); err != nil {
 		return nil, err
 	}
-	p := &planner{workspace: w, req: req, plan: &historypb.Plan{InBucket: req.GetInBucket()}}
+	p := &planner{workspace: w, req: req, plan: &historypb.Plan{Revision: historypb.Revision}}
 	if req.GetAt() != nil {
 		p.until = req.GetAt().AsTime()
 	}
 	name, path, hasPath := strings.Cut(req.GetTarget(), ":")
 	isVolume, isDatabase := w.knowsVolume(name), w.knowsDatabase(name)
+	isWholeVolume := isVolume && path == "" && (hasPath || w.present.Database(name) == nil)
+	isDatabaseCopy := isDatabase && !hasPath && !isWholeVolume && req.GetAs() != ""
 	var err error
 	switch {
+	case req.GetTarget() != "" && !isVolume && !isDatabase:
+		err = errUnknownTarget(w, name)
+	case req.GetHost() != "" && (!isWholeVolume || req.GetAs() != ""):
+		err = errs.New(errs.Invalid, "-host is for a whole volume, without -as")
+	case req.GetImage()+req.GetFrom() != "" && !isDatabaseCopy:
+		err = errs.New(errs.Invalid, "-image and -from are for the copy of a database: name one, and add -as=NAME")
+	case req.GetNewest() && req.GetTarget() != "" && !isDatabaseCopy:
+		err = errs.New(errs.Invalid, "-newest is for a whole workspace, and for the copy of a database with -as")
 	case req.GetTarget() == "":
 		err = sitePlanner{p}.planSite()
 	case isVolume && hasPath && path != "":
 		err = volumePlanner{p}.planFiles(name, path)
-	case isVolume && (hasPath || w.present.Database(name) == nil):
+	case isWholeVolume:
 		err = volumePlanner{p}.planVolume(name)
 	case isDatabase && !hasPath:
 		if isVolume {
@@ -94,8 +104,10 @@ func checkRequest(req *historypb.PlanRequest) error {
 		return errs.New(errs.Invalid, "the time or its zone is out of range")
 	case req.GetDelete() && (path == "" || req.GetAs() != ""):
 		return errs.New(errs.Invalid, "-delete is for a path such as uploads:/2026, without -as")
-	case req.GetTarget() != "" && (req.GetNewest() || req.GetStartEmpty() || req.GetAllowMissingApps()):
-		return errs.New(errs.Invalid, "-newest, -start-empty and -allow-missing-apps are for a whole workspace")
+	case req.GetTarget() != "" && (req.GetStartEmpty() || req.GetAllowMissingApps()):
+		return errs.New(errs.Invalid, "-start-empty and -allow-missing-apps are for a whole workspace")
+	case req.GetTarget() != "" && req.GetNewest() && choices > 0, req.GetFrom() != "" && req.GetId()+req.GetBefore() != "":
+		return errs.New(errs.Invalid, "the copy of a database has one source: -newest, a time or a backup; -from takes no backup")
 	case req.GetOnline() && (req.GetAs() == "" || req.GetTarget() != ""):
 		return errs.New(errs.Invalid, "-online is for the copy of a whole workspace: add -as=NAME, and name no target")
 	}
@@ -124,6 +136,18 @@ func (w *workspace) database(name string) *databasepb.Database {
 
 // isRedis reports whether a database can only return to the times of its backups.
 func isRedis(db *databasepb.Database) bool { return engines.TraitsOf(db).Snapshots }
+
+// isCache reports whether a database is flushed instead of going back with the other data.
+func isCache(db *databasepb.Database) bool { return db.GetSpec().GetCache() }
+
+// sayFlushed names the caches that a restore empties.
+func (p *planner) sayFlushed() {
+	for _, db := range p.present.GetDatabases() {
+		if isCache(db.GetRecord()) && !db.GetRecord().IsFormer() {
+			p.say("The cache %s is flushed.", db.GetName())
+		}
+	}
+}
 
 func (p *planner) say(format string, args ...any) {
 	p.plan.Effects = append(p.plan.Effects, fmt.Sprintf(format, args...))
@@ -204,6 +228,7 @@ func (p *planner) addFramed(sourceID string, work *jobpb.RestoreWork) {
 	if work.GetRecreates() {
 		return
 	}
+	p.sayFlushed()
 	p.plan.Question = "Restore it?"
 	if work.GetForce() {
 		p.say(forced)

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/historypb"
 	"waypoint/api/journalpb"
+	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
 	"waypoint/internal/backup"
@@ -136,10 +137,13 @@ func (p pointPlanner) sayLaterPoint(e *entry, volume string) {
 	}
 }
 
-// pointEntry returns an entry for a point. The saved checkpoint with an ID has its releases.
+// pointEntry returns an entry for a point. The backup or the outline with an ID has its releases.
 func (p pointPlanner) pointEntry(id string, point *journalpb.Point) *entry {
 	c := state.AtPoint(p.tx, p.tx.Checkpoint(id), point)
 	e := &entry{Backup: &historypb.Backup{Id: id}, saved: c, whole: c, point: point}
+	if c.GetOutline() {
+		e.Id = point.GetBaseId() // Users know no outlines.
+	}
 	p.listParts(e)
 	e.TakenAt = c.GetTakenAt()
 	e.Apps = c.GetApps()
@@ -167,12 +171,18 @@ func (p pointPlanner) lastExact(found *journalpb.Found) time.Time {
 	return last
 }
 
-// resumedPoint returns the entry with which an unfinished restore goes on, or e if that restore has no point.
-func (p pointPlanner) resumedPoint(e *entry, point *journalpb.Point) *entry {
-	if point == nil || e.saved == nil || p.tx.Checkpoint(point.GetBaseId()) == nil {
-		return e
+// resumed returns the state with which an unfinished restore goes on. For a copy, that is one of another workspace.
+func (p pointPlanner) resumed(r *projectpb.Restore) (*entry, error) {
+	c := p.tx.Checkpoint(r.GetCheckpointId())
+	if c != nil && p.tx.Checkpoint(r.GetPoint().GetBaseId()) != nil {
+		return p.pointEntry(c.GetId(), proto.CloneOf(r.GetPoint())), nil
 	}
-	return p.pointEntry(e.saved.GetId(), proto.CloneOf(point))
+	if c != nil && c.GetWorkspace() != p.Workspace {
+		p.entries = append(p.entries, &entry{Backup: &historypb.Backup{Id: c.GetId()}, saved: c})
+		p.describe(p.entries[len(p.entries)-1])
+	}
+	p.req.Id = r.GetCheckpointId()
+	return chooser(p).chooseForSite()
 }
 
 // sayExactness says whether the files and rows of a whole workspace's point belong together.

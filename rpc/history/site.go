@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -22,11 +20,18 @@ type sitePlanner struct{ *planner }
 
 // planSite plans the restore of the whole workspace.
 func (p sitePlanner) planSite() error {
+	if p.onlyGivesUp() {
+		p.planEmptyStart()
+		return nil
+	}
 	unfinished := p.tx.WorkspaceRestore(p.Project, p.Workspace)
 	if !unfinished.IsUnfinished() || p.req.GetAs() != "" {
 		unfinished = nil
 	}
 	e, err := p.chooseState(unfinished)
+	if err != nil && unfinished != nil && len(p.entries) == 0 {
+		return fmt.Errorf(`%w; to deploy it without its data, add -start-empty, and then run "waypoint up"`, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -55,7 +60,7 @@ func (p sitePlanner) planSite() error {
 	if reason == "" && !needsSteps {
 		p.sayChanges(r)
 		p.sayLaterRows(c)
-		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved})
+		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved, WasDown: p.isDown()})
 		for _, name := range r.GetDatabases() {
 			p.sayHistoryEnds(name)
 		}
@@ -65,30 +70,27 @@ func (p sitePlanner) planSite() error {
 		}
 		return nil
 	}
-	p.planSteps(r, reason, unfinished)
+	stepsPlanner(p).planSteps(r, reason, unfinished)
 	return nil
 }
 
 // chooseState returns the backup or the point that the workspace gets. Without a word from the user, an unfinished restore
 // goes on with its own.
-func (p sitePlanner) chooseState(unfinished *projectpb.Restore) (e *entry, err error) {
+func (p sitePlanner) chooseState(unfinished *projectpb.Restore) (*entry, error) {
 	p.lineageAt = func(at time.Time) lineage { return siteLineage(p.branches, at) }
-	resumes := chooser(p).isUnspecific() && unfinished.GetCheckpointId() != ""
-	if resumes {
-		p.req.Id = unfinished.GetCheckpointId()
-	} else if p.isGone() {
+	if chooser(p).isUnspecific() && unfinished.GetCheckpointId() != "" {
+		return pointPlanner(p).resumed(unfinished)
+	}
+	if p.isGone() {
 		chooser(p).askForLast()
 	}
-	if e = p.backupOfLostCluster(); e == nil {
-		if e, err = chooser(p).chooseForSite(); err != nil {
-			return nil, err
-		}
+	e := p.backupOfLostCluster()
+	var err error
+	if e == nil {
+		e, err = chooser(p).chooseForSite()
 	}
-	switch {
-	case resumes:
-		return pointPlanner(p).resumedPoint(e, unfinished.GetPoint()), nil
-	case p.getsAllRows(e.whole):
-		return e, nil
+	if err != nil || p.getsAllRows(e.whole) {
+		return e, err
 	}
 	return pointPlanner(p).orPoint(e, ""), nil
 }
@@ -130,7 +132,7 @@ func (p sitePlanner) whyInSteps(r *checkpointpb.Rollback) string {
 		case db.GetRecord().IsFormer():
 		case now == nil:
 			return "database " + db.GetName() + " no longer exists"
-		case isRedis(now) && db.GetRepository() != nil:
+		case isRedis(now) && !isCache(now) && db.GetRepository() != nil:
 			return "database " + db.GetName() + " is Redis, which cannot go back after a failure"
 		}
 	}
@@ -178,38 +180,6 @@ func (p sitePlanner) sayLaterRows(c *checkpointpb.Checkpoint) {
 				"For those up to %s, run afterward: %s", db.GetName(), p.timeText(p.until), p.command("restore", at, db.GetName()))
 		}
 	}
-}
-
-// planSteps plans the restore that destroys the apps, replaces the data, and deploys the apps of the backup.
-func (p sitePlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
-	c := r.GetCheckpoint()
-	work := p.stepsWork(c)
-	goesOn := unfinished.GetCheckpointId() == c.GetId() && proto.Equal(unfinished.GetPoint(), work.GetPoint())
-	work.Replace = !goesOn && !p.tx.WorkspaceContents(p.Project, p.Workspace).AppsAndData().IsEmpty()
-	r.NewerVolumes = nil // Only an atomic update empties them.
-	p.sayChanges(r)
-	p.sayLeftOut(c)
-	if work.GetReplace() {
-		p.say("All deployments are destroyed first%s. The site is down until the apps of the backup have started, "+
-			"and after a failure until you repeat the command.", prefixed(", because ", reason))
-		p.plan.Question = "Restore it?"
-		work.KeepsPresent = unfinished == nil
-	}
-	needsBucket := p.withoutInstant(p.present) != "" && p.tx.BackupRefusal(p.WorkspaceRef) == ""
-	switch {
-	case !work.GetKeepsPresent():
-	case p.req.GetForce():
-		p.say("The present state becomes a backup first if it can be saved. The replaced data is kept in any case.")
-	case needsBucket:
-		p.addBackup(false, "")
-	default:
-		p.sayKept(true)
-		p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
-	}
-	if work.GetKeepsPresent() && len(p.present.GetApps()) > 0 {
-		p.say("The apps still serve while that backup is made, so an undo lacks what they write from then on.")
-	}
-	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = work
 }
 
 func (p sitePlanner) stepsWork(c *checkpointpb.Checkpoint) *jobpb.CheckpointWork {
@@ -281,6 +251,9 @@ func (p sitePlanner) planOffline(c *checkpointpb.Checkpoint) bool {
 	obstacle := state.OfflineCopyObstacle(p.tx, c, nil)
 	switch {
 	case len(c.GetApps()) == 0 || p.tx.Bucket().Trial(): // All apps of a trial are offline.
+	case p.tx.Fork(p.Project, p.req.GetAs()).GetOffline():
+		p.say("The copy has begun offline, and stays so.")
+		return true
 	case p.req.GetOnline():
 		p.say("The apps of the copy %s.", risk)
 	case obstacle != "":

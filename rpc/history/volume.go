@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
@@ -35,6 +36,7 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 	if record == nil || (record.GetHasCopies() && record.Missing()) {
 		chooser(p).askForLast()
 	}
+	p.addUnlisted(name)
 	hasVolume := func(e *entry) bool { return e.hasVolume(name) }
 	e, err := chooser(p).choose("volume "+name, hasVolume)
 	if err != nil {
@@ -56,6 +58,18 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 	}
 	at := slices.IndexFunc(e.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == name })
 	return volumeSource{entry: e, readAt: e.GetVolumes()[at].GetReadAt(), text: p.take(e, e.snapshots[name] != nil)}, nil
+}
+
+// addUnlisted lets the request name the files that a failed version has left. They have never served, so no time stands for them.
+func (p volumePlanner) addUnlisted(volume string) {
+	s := handover.FindSnapshot(p.tx.CopiesNamed(p.Project, p.Workspace, volume), strings.ToUpper(p.req.GetId()))
+	isWhole := strings.TrimSuffix(p.req.GetTarget(), ":") == volume && p.req.GetAs() == ""
+	if s.GetRound() != nil && s.GetOfUpdate() && isWhole {
+		e := &entry{Backup: &historypb.Backup{Id: s.GetId()}, snapshots: map[string]*copiespb.Snapshot{volume: s}}
+		p.describe(e)
+		e.Occasion = "left by a failed version"
+		p.entries = slices.Insert(p.entries, 0, e)
+	}
 }
 
 // isLost reports whether a volume has lost all its copies while apps still mount it.
@@ -84,6 +98,9 @@ func (p volumePlanner) blockBackup(name string) (at *timestamppb.Timestamp, isEx
 	if oldest := block.GetContents().GetOldestAt(); isOldEnough(oldest) {
 		return oldest, false
 	}
+	if block.On() && block.GetContents() == nil && !p.until.IsZero() { // The store may have the backups of another cluster.
+		return timestamppb.New(time.Unix(0, 0)), false
+	}
 	return nil, false
 }
 
@@ -96,6 +113,11 @@ func (p volumePlanner) planVolume(name string) error {
 	record := p.tx.Project(p.Project).Volume(p.Workspace, name)
 	if p.req.GetAs() != "" {
 		return p.planVolumeCopy(name, record, source)
+	}
+	host := p.req.GetHost()
+	moves := host != "" && host != record.Agent()
+	if moves && record.GetHasCopies() && !record.Missing() {
+		return errs.New(errs.Conflict, `volume %s has copies, so -host does not move it: use "waypoint volume move %[1]s -to=%s"`, name, host)
 	}
 	p.say("Volume %s gets the files of %s.", name, source.text)
 	p.sayNotes()
@@ -116,7 +138,13 @@ func (p volumePlanner) planVolume(name string) error {
 	case source.readAt == nil && !p.isOwn(e.saved):
 		return errOnlyWhole(e)
 	default:
-		if !record.Missing() {
+		switch {
+		case record.Missing():
+		case moves:
+			p.say("It moves to %s, and %s keeps the present files. Apps in a swarm follow once all of their volumes are there; "+
+				`others need "waypoint up".`, host, record.Agent())
+			p.plan.Question = "Restore it?"
+		default:
 			p.sayMayNotFit()
 			p.say("The volume's apps stop while its files are replaced.")
 			p.keepVolume(record, name+":")
@@ -129,6 +157,9 @@ func (p volumePlanner) planVolume(name string) error {
 				"in the project's directory.", p.Workspace)
 			p.say("%s", p.plan.GetTodo())
 		}
+	}
+	if host != "" && (moves || record.Missing()) {
+		p.plan.Jobs[len(p.plan.Jobs)-1].Target.Host = host
 	}
 	return nil
 }

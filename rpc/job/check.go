@@ -77,7 +77,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 		return errs.New(errs.Invalid, "the job's operation %d is unknown: use a client of the server's release", op)
 	}
 	if spec.IsPart() || spec.GetPartOf() != nil {
-		if !spec.IsPart() || call.From(ctx).Caller != policypb.Caller_CALLER_JOB {
+		if !(spec.IsPart() || spec.BacksUpWorkspace()) || call.From(ctx).Caller != policypb.Caller_CALLER_JOB {
 			return errs.New(errs.Invalid, "only the jobs that fork or destroy a workspace submit parts")
 		}
 		return nil // The state machine compares the part with the calling job.
@@ -100,7 +100,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.PlacesVolumes() {
 		return errs.New(errs.Invalid, `only the cluster makes jobs that place volumes: use "waypoint volume move"`)
 	}
-	if spec.AboutImages() && spec.GetApp() != "" {
+	if (spec.AboutImages() || spec.Redeploys()) && spec.GetApp() != "" {
 		return errs.New(errs.Invalid, "a job %q is about a whole workspace: leave out the app", spec.Verb())
 	}
 	if op == jobpb.Operation_OPERATION_SWARM {
@@ -186,7 +186,7 @@ func checkCheckpoint(spec *jobpb.Spec) error {
 	work := spec.GetCheckpoint()
 	isForParts := work.GetSave() || work.GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED || spec.GetVolume() != ""
 	hasOnlyID := work.GetId() != "" && proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId()})
-	if spec.RollsBackData() && work.GetRestore() != nil {
+	if spec.RestoreMode().IsInPlace() {
 		hasOnlyID = proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId(), Restore: work.GetRestore(), Point: work.GetPoint()})
 	}
 	switch {
@@ -214,7 +214,7 @@ func isValidRestore(spec *jobpb.Spec) bool {
 	hasVolume, hasDatabase := work.GetVolume() != "", work.GetDatabase() != ""
 	switch {
 	case !spec.RollsBackData():
-		return proto.Equal(work, &jobpb.RestoreWork{Force: work.GetForce()})
+		return proto.Equal(work, &jobpb.RestoreWork{Force: work.GetForce(), WasDown: work.GetWasDown()})
 	case hasVolume && hasDatabase, spec.GetCheckpoint().GetPoint() != nil && !work.GetFromBucket():
 		return false
 	case work.GetSourceId() != "":
@@ -250,6 +250,11 @@ func needsVersion7(spec *jobpb.Spec) bool {
 	work := spec.GetCheckpoint()
 	return state.FirstRelease(spec) == "0.5" || spec.GetBackup() != nil || spec.GetAfter() != "" ||
 		work.GetExact() || work.GetKeepsPresent() || spec.GetMaxStart() != nil || spec.GetSkipChecks()
+}
+
+// needsVersion8 is the same for release 0.5.
+func needsVersion8(spec *jobpb.Spec) bool {
+	return state.FirstRelease(spec) == "0.6" || spec.GetOffline() || (spec.BacksUpWorkspace() && spec.GetPartOf() != nil)
 }
 
 // volumeName matches the names that Docker accepts for volumes.

@@ -115,8 +115,8 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 	if needsVersion7(spec) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 7 {
 		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: see "waypoint operator upgrade check"`)
 	}
-	if spec.GetOffline() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 8 {
-		return nil, errs.New(errs.Unimplemented, `an offline copy needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
+	if needsVersion8(spec) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 8 {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
 	}
 	// Older servers do not let a runner end its job for a question.
 	spec.AskImages = spec.GetAskImages() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 6

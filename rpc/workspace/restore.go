@@ -74,7 +74,7 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 	}
 	c := state.AtPoint(tx, tx.Checkpoint(r.GetCheckpointId()), point)
 	whole := tx.WholeOf(job)
-	isInPlace := whole.RollsBackData() && whole.GetCheckpoint().GetRestore() != nil
+	isInPlace := whole.RestoreMode().IsInPlace()
 	if isInPlace {
 		r, c = restoreInPlace(tx, job), state.RestoreSource(tx, whole)
 	}
@@ -116,7 +116,7 @@ func restoreInPlace(tx *state.Tx, job *jobpb.Job) *projectpb.Restore {
 	id, work := spec.GetCheckpoint().GetId(), spec.GetCheckpoint().GetRestore()
 	r := &projectpb.Restore{Workspace: spec.GetWorkspace(), Phase: projectpb.Restore_PHASE_FETCHING, Id: "fetched", CheckpointId: id}
 	r.Point = spec.GetCheckpoint().GetPoint()
-	if !work.GetRecreates() {
+	if spec.RestoreMode() != jobpb.Recreate {
 		return r
 	}
 	r.Id = cmp.Or(job.GetSpec().GetPartOf().GetJobId(), job.GetId()) // The fetched volume may stay in use.

@@ -218,15 +218,7 @@ func (b *backupView) Copy(target string) string {
 }
 
 // Undo returns the path of the question that undoes the restore after this backup, or "" if none has followed it.
-func (b *backupView) Undo() string {
-	if b.GetReason() != backuppb.Reason_REASON_RESTORE {
-		return ""
-	}
-	if _, file, _ := strings.Cut(b.GetTarget(), ":"); file != "" {
-		return withQuery(b.Restore(b.GetTarget()), "delete", "on")
-	}
-	return b.Restore(b.GetTarget())
-}
+func (b *backupView) Undo() string { return undoPath(b.Ref, b.GetUndo()) }
 
 // backupJob returns the job that backs up a workspace, on the machines if the cluster has no bucket. It returns nil for
 // a workspace that gets no backups.

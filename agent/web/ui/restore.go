@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -17,10 +16,8 @@ import (
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
-	"waypoint/client"
 	"waypoint/client/prepare"
 	"waypoint/errs"
-	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -57,6 +54,7 @@ func planRestore(v *view, query url.Values) (*historypb.Plan, error) {
 		Target:           query.Get("target"),
 		As:               query.Get("as"),
 		Force:            query.Get("force") != "",
+		Online:           query.Get("online") != "",
 		Delete:           query.Get("delete") != "",
 		Newest:           query.Get("newest") != "",
 		StartEmpty:       query.Get("start-empty") != "",
@@ -70,12 +68,7 @@ func planRestore(v *view, query url.Values) (*historypb.Plan, error) {
 		request.At = timestamppb.New(cmp.Or(at, v.now)) // Today's date is the zero time.
 		query.Set("at", timeParameter(request.At))
 	}
-	plan, err := historypb.NewHistoryServiceClient(v.conn).PlanRestore(v.ctx, request, client.Waits(backup.SearchLimit))
-	if errs.Is(err, errs.Unimplemented) {
-		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: until then, use `+
-			`"waypoint backup restore", "waypoint volume restore" or "waypoint database restore"`)
-	}
-	return plan, err
+	return prepare.PlanRestore(v.ctx, v.conn, request)
 }
 
 // newRestoreDialog returns the dialog for the restore in the page's address, without its content.
@@ -137,6 +130,9 @@ func restoreOptions(v *view) []dialogField {
 	}
 	if query.Get("target") != "" {
 		return options
+	}
+	if query.Get("as") != "" {
+		options = append(options, option("online", "Let the copy reach the outside", "Its apps may then repeat payments and mail."))
 	}
 	return append(options,
 		option("newest", "Give databases all saved changes", "Rows may then lack their files."),
@@ -240,12 +236,25 @@ func restoreLinks(v *view, job *jobpb.Job) (links []pageLink) {
 	if !restores {
 		return links
 	}
-	backups, _ := listBackups(v, appOf(job, "")) // The job's page is of use without this link too.
-	for _, b := range slices.Backward(backups) {
-		isOwn := b.GetJobId() != "" && (b.GetJobId() == job.GetId() || b.GetJobId() == spec.GetAfter())
-		if isOwn && b.Undo() != "" {
-			return append(links, pageLink{"Undo", b.Undo()})
-		}
+	request := &historypb.ListRequest{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
+	answer, _ := historypb.NewHistoryServiceClient(v.conn).List(v.ctx, request) // The job's page is of use without this link too.
+	if undo := prepare.UndoOfJobs(answer.GetBackups(), spec.GetAfter(), job.GetId()); undo != nil {
+		links = append(links, pageLink{"Undo", undoPath(appOf(job, ""), undo)})
 	}
 	return links
+}
+
+// undoPath returns the path of the question for an undo, or "" for nil.
+func undoPath(ref *apppb.Ref, undo *historypb.PlanRequest) string {
+	if undo == nil {
+		return ""
+	}
+	path := withQuery(projectFormPath(ref, "restore"), "id", undo.GetId(), "target", undo.GetTarget())
+	if undo.GetDelete() {
+		path = withQuery(path, "delete", "on")
+	}
+	if undo.GetForce() {
+		path = withQuery(path, "force", "on")
+	}
+	return path
 }

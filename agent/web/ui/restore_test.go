@@ -10,22 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
-	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
-	"waypoint/test/must"
 )
 
 const (
@@ -189,40 +185,13 @@ func TestBackUpNowNeedsNoBucket(t *testing.T) {
 	}
 }
 
-func TestUndoDeletesOnlyAtAPath(t *testing.T) {
-	for target, want := range map[string]string{
-		"":            shopRestore + "?id=B&target=",
-		"data:":       shopRestore + "?id=B&target=data%3A",
-		"data:/a.jpg": shopRestore + "?id=B&target=data%3A%2Fa.jpg&delete=on",
+func TestUndoAsksForWhatTheClusterHasPlanned(t *testing.T) {
+	for want, undo := range map[string]*historypb.PlanRequest{
+		"":                                     nil,
+		shopRestore + "?id=B&target=&force=on": {Id: "B", Force: true},
+		shopRestore + "?id=B&target=data%3A%2Fa.jpg&delete=on": {Id: "B", Target: "data:/a.jpg", Delete: true},
 	} {
-		b := &backupView{&historypb.Backup{Id: "B", Target: target, Reason: backuppb.Reason_REASON_RESTORE}, web}
+		b := &backupView{&historypb.Backup{Undo: undo}, web}
 		equal(t, b.Undo(), want)
-		b.Reason = backuppb.Reason_REASON_REMOVAL
-		equal(t, b.Undo(), "")
-	}
-}
-
-func TestTheDiagramLeavesOutReplacedDatabases(t *testing.T) {
-	parts := &workspaceParts{databases: []*databasepb.Status{
-		{Database: &databasepb.Database{App: &apppb.Ref{App: "db-old"}, KeptFor: "B"}},
-		{Database: &databasepb.Database{App: &apppb.Ref{App: "db"}}},
-	}}
-	if boxes := parts.boxes(time.Now()); len(boxes) != 1 || boxes[0].Name != "db" {
-		t.Errorf("the boxes are %v", boxes)
-	}
-}
-
-func TestJobsAreNamedForUsers(t *testing.T) {
-	for text, want := range map[string]string{
-		`operation: OPERATION_RELEASE app: "web"`:                                      "Release shop/web",
-		`operation: OPERATION_DATA_ROLLBACK workspace: "staging"`:                      "Restore shop (staging)",
-		`operation: OPERATION_DATA_ROLLBACK checkpoint { restore { database: "db" }}`:  "Restore database db of shop",
-		`operation: OPERATION_WORKSPACE_PART volume: "data" checkpoint { save: true }`: "Back up volume data of shop",
-		`operation: OPERATION_WORKSPACE_PART`:                                          "Clean up shop",
-		`operation: OPERATION_VOLUME_FILES volume: "data" files { path: "a" }`:         "Read data:/a of shop",
-	} {
-		spec := &jobpb.Spec{}
-		must.NoError(t, prototext.Unmarshal([]byte(`project: "shop" `+text), spec))
-		equal(t, jobTitle(&jobpb.Job{Spec: spec}), want)
 	}
 }

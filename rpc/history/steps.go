@@ -1,0 +1,66 @@
+package history
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
+	"waypoint/fsm/state"
+)
+
+// stepsPlanner plans for a workspace that cannot be restored within an atomic update.
+type stepsPlanner struct{ *planner }
+
+// planSteps plans the restore that destroys the apps, replaces the data, and deploys the apps of the backup.
+func (p stepsPlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinished *projectpb.Restore) {
+	c := r.GetCheckpoint()
+	work := sitePlanner(p).stepsWork(c)
+	goesOn := unfinished.GetCheckpointId() == c.GetId() && proto.Equal(unfinished.GetPoint(), work.GetPoint())
+	work.Replace = !goesOn && !p.tx.WorkspaceContents(p.Project, p.Workspace).AppsAndData().IsEmpty()
+	r.NewerVolumes = nil // Only an atomic update empties them.
+	sitePlanner(p).sayChanges(r)
+	sitePlanner(p).sayLeftOut(c)
+	if work.GetReplace() {
+		p.say("All deployments are destroyed first%s. The site is down until the apps of the backup have started, "+
+			"and after a failure until you repeat the command.", prefixed(", because ", reason))
+		p.plan.Question = "Restore it?"
+		p.sayFlushed()
+	}
+	if work.GetReplace() && unfinished == nil {
+		p.planBackupInSteps(work)
+	}
+	p.addJob(jobpb.Operation_OPERATION_WORKSPACE_RESTORE).Checkpoint = work
+}
+
+// planBackupInSteps plans the backup of the present state before a restore in steps. It changes work.
+func (p stepsPlanner) planBackupInSteps(work *jobpb.CheckpointWork) {
+	needsBucket := p.withoutInstant(p.present) != "" && p.tx.BackupRefusal(p.WorkspaceRef) == ""
+	stopsApps := p.haveAllRelease6()
+	work.KeepsPresent = true
+	work.Restore.WasDown = sitePlanner(p).isDown()
+	switch {
+	case p.req.GetForce():
+		p.say("The present state becomes a backup first if it can be saved. The replaced data is kept in any case.")
+	case needsBucket && !stopsApps:
+		p.addBackup(false, "")
+	default:
+		work.KeepsPresent = !needsBucket
+		work.SavesPresent = needsBucket
+		p.sayKept(!needsBucket)
+		p.plan.ForceAdvice = "If the present state cannot be saved, add -force: the restore then goes on without that."
+	}
+	if !stopsApps && len(p.present.GetApps()) > 0 {
+		p.say("Before release 0.6, the apps still serve while that backup is made, so an undo may lack their last writes.")
+	}
+}
+
+// haveAllRelease6 reports whether the servers, the runners and the caller, which may run the job, have release 0.6.
+func (p stepsPlanner) haveAllRelease6() bool {
+	needs6 := &jobpb.Spec{Checkpoint: &jobpb.CheckpointWork{SavesPresent: true}}
+	isOlder := func(r *runnerpb.Runner) bool { return !state.Understands(r, needs6) }
+	return p.tx.Meta().NodeVersion >= 8 && p.req.GetRevision() > 0 && !slices.ContainsFunc(p.tx.VolumeAgents(), isOlder)
+}
