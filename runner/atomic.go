@@ -64,7 +64,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	changeCtx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, before: before, interrupt: interrupt}
-	u.isForced = o.Spec.GetCheckpoint().GetRestore().GetForce()
+	u.isForced = o.Spec.IsForcedRestore()
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
 	if err == nil {
@@ -127,7 +127,7 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 
 // tolerateUnsaved turns a fault in the way back into a warning, if the job is a restore with force.
 func tolerateUnsaved(ctx context.Context, o *operation, err error) error {
-	if err == nil || ctx.Err() != nil || !o.Spec.GetCheckpoint().GetRestore().GetForce() {
+	if err == nil || ctx.Err() != nil || !o.Spec.IsForcedRestore() {
 		return err
 	}
 	o.Printf("Warning: the present state may not be saved completely: %v\n", err)

@@ -62,9 +62,9 @@ func ofApps(list []*deploymentpb.Deployment, names []string) []*deploymentpb.Dep
 	return slices.DeleteFunc(slices.Clone(list), isOther)
 }
 
-// hasMade reports whether a deployment is one of the update's new versions.
+// hasMade reports whether a deployment is one of the update's new versions. The update may be nil.
 func (u *atomicUpdate) hasMade(d *deploymentpb.Deployment) bool {
-	return d.GetFence().GetJobId() == u.id
+	return u != nil && d.GetFence().GetJobId() == u.id
 }
 
 // shouldRun reports whether a serving deployment is to have instances when the hold ends.

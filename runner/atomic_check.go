@@ -13,12 +13,14 @@ import (
 	"waypoint/internal/allowance"
 	"waypoint/internal/backup"
 	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
 )
 
 // This file refuses the atomic updates that a failure could not revert.
 
 // checkRevertible names all that the job's workspace has now, and that cannot be held, stopped or returned.
-func checkRevertible(ctx context.Context, o *operation) error {
+// The blocks that the job is about to apply count in the place of their databases.
+func checkRevertible(ctx context.Context, o *operation, blocks ...*projectfile.Database) error {
 	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.AppRef("")})
 	if err != nil {
 		return fmt.Errorf("list the apps: %w", err)
@@ -43,9 +45,15 @@ func checkRevertible(ctx context.Context, o *operation) error {
 	if err != nil {
 		return fmt.Errorf("list the databases: %w", err)
 	}
+	for _, block := range blocks {
+		obstacles = append(obstacles, obstaclesOfDatabase(block.Name, block.Use.Plugin, block.Cache)...)
+	}
 	for _, status := range answer.GetDatabases() {
 		db := status.GetDatabase()
-		obstacles = append(obstacles, obstaclesOfDatabase(db.Name(), db.GetSpec().GetEngine())...)
+		hasBlock := slices.ContainsFunc(blocks, func(block *projectfile.Database) bool { return block.Name == db.Name() })
+		if !hasBlock && !db.IsFormer() {
+			obstacles = append(obstacles, obstaclesOfDatabase(db.Name(), db.GetSpec().GetEngine(), db.GetSpec().GetCache())...)
+		}
 	}
 	return refuseAtomic(obstacles)
 }
@@ -70,11 +78,11 @@ func refuseAtomic(obstacles []string) error {
 		"the flag and the setting atomic", strings.Join(obstacles, "; "))
 }
 
-func obstaclesOfDatabase(name, engine string) []string {
-	if found, err := engines.Find(engine); err != nil || !found.Traits().Snapshots {
+func obstaclesOfDatabase(name, engine string, isCache bool) []string {
+	if found, err := engines.Find(engine); err != nil || !found.Traits().Snapshots || isCache {
 		return nil
 	}
-	return []string{"database " + name + " is Redis, which cannot return to an instant"}
+	return []string{"database " + name + ` is Redis, which cannot return to an instant (if it is only a cache, set "cache = true")`}
 }
 
 // obstaclesOf describes what keeps a deployment with this releaser out of an atomic update.

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -42,11 +41,7 @@ func checkAtomicUp(ctx context.Context, p *pipeline) error {
 		return errs.New(errs.Invalid, "an atomic update covers all apps, and keeps no version that fails: "+
 			`leave out -app and -keep-failed, or use "waypoint build", "deploy" and "release", which are never atomic`)
 	}
-	var obstacles []string
-	for _, block := range p.project.Databases {
-		obstacles = append(obstacles, obstaclesOfDatabase(block.Name, block.Use.Plugin)...)
-	}
-	return cmp.Or(checkRevertible(ctx, p.operation), refuseAtomic(obstacles))
+	return checkRevertible(ctx, p.operation, p.project.Databases...)
 }
 
 // upAtomically deploys apps that have been built. Orphans that are to be removed stay stopped until the commit.

@@ -40,9 +40,8 @@ type attempt struct {
 	lease  time.Duration
 	margin time.Duration // how long before the end of its lease the attempt stops
 	log    *job.Log
-	stored map[string]string // the values that the cluster has for the variables of the project file
-	assign *runnerpb.Assign  // has the token for the job's calls, and the project's repository or stored files
-	report *jobpb.Report     // the result of an init job
+	assign *runnerpb.Assign // has the token for the job's calls, and the project's repository or stored files
+	report *jobpb.Report    // the result of an init job
 	cancel context.CancelCauseFunc
 
 	tickets chan filesTicket // announces the user of a job that serves files
@@ -52,6 +51,7 @@ type attempt struct {
 	deploying sync.Mutex
 	// choices has a tags.Choice by the ID of an artifact, or of a recipe that is to get another build.
 	choices sync.Map
+	images  savedImages
 
 	mu          sync.Mutex
 	confirmed   chan struct{}                 // is closed by the first renewal
@@ -77,7 +77,6 @@ func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
 		lease:     lease,
 		margin:    margin,
 		log:       job.NewLog(r.signal),
-		stored:    assign.GetProjectVariables(),
 		assign:    assign,
 		tickets:   make(chan filesTicket, 1),
 		confirmed: make(chan struct{}),

@@ -19,18 +19,53 @@ import (
 type backupRestore struct {
 	*operation
 	restore *data.BackupRestore
+	// mayHaveStopped is true once this attempt or an earlier one may have stopped the apps for their backup.
+	mayHaveStopped bool
 }
 
 func restoreBackup(ctx context.Context, o *operation) error {
-	s := backupRestore{operation: o, restore: &data.BackupRestore{Job: o.data()}}
+	s := &backupRestore{operation: o, restore: &data.BackupRestore{Job: o.data()}}
 	if err := s.restore.Load(ctx); err != nil {
 		return err
 	}
+	s.mayHaveStopped = o.Fence.GetAttempt() > 1 && o.Spec.GetCheckpoint().BacksUpPresent()
+	err := s.run(ctx)
+	if err != nil && s.mayHaveStopped && s.restore.Phase() == projectpb.Restore_PHASE_FETCHING {
+		return errors.Join(err, s.restartApps(ctx))
+	}
+	return err
+}
+
+func (s *backupRestore) stopApps(ctx context.Context) error {
+	s.mayHaveStopped = true
+	return s.Stage("stop apps", "", func() (string, error) { return stopApps(ctx, s.operation) })
+}
+
+// restartApps lets the site serve again after a failure, even if the job was canceled, unless its data is being replaced.
+func (s *backupRestore) restartApps(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), platformTimeout)
+	defer cancel()
+	// This fails if the attempt has lost its job, whose next attempt may have stopped the apps.
+	if err := s.restore.Load(ctx); err != nil || s.restore.Phase() != projectpb.Restore_PHASE_FETCHING {
+		return err
+	}
+	return s.Stage("start apps", "", func() (string, error) {
+		serving, err := servingDeployments(ctx, s.operation)
+		for _, row := range serving {
+			if d := s.deployment(row); d.suspender() != nil {
+				err = errors.Join(err, d.undoStop(ctx))
+			}
+		}
+		return "the versions and their data are as before", err
+	})
+}
+
+func (s *backupRestore) run(ctx context.Context) error {
 	if s.restore.Phase() == projectpb.Restore_PHASE_DONE {
 		s.Printf("nothing is left to restore\n")
 		return nil
 	}
-	if err := restoreImages(ctx, o, s.restore); err != nil {
+	if err := restoreImages(ctx, s.operation, s.restore); err != nil {
 		return err
 	}
 	if s.restore.Phase() == projectpb.Restore_PHASE_DEPLOYING {
@@ -45,7 +80,7 @@ func restoreBackup(ctx context.Context, o *operation) error {
 }
 
 // restoreData reads all backups while the apps run. Only then does it stop the apps, and exchange their data.
-func (s backupRestore) restoreData(ctx context.Context) error {
+func (s *backupRestore) restoreData(ctx context.Context) error {
 	workspace := workspaceStage{s.operation}
 	if err := s.checkReachesApps(ctx); err != nil {
 		return err
@@ -61,7 +96,7 @@ func (s backupRestore) restoreData(ctx context.Context) error {
 	if err := leftoverStage(workspace).removeStrays(ctx); err != nil {
 		return err
 	}
-	return s.restore.Run(ctx, func(ctx context.Context, install func(context.Context) error) error {
+	return s.restore.Run(ctx, s.stopApps, func(ctx context.Context, install func(context.Context) error) error {
 		if err := workspace.awaitBackups(ctx); err != nil {
 			return err
 		}
@@ -73,7 +108,7 @@ func (s backupRestore) restoreData(ctx context.Context) error {
 }
 
 // checkReachesApps refuses to replace the data of an app that this runner cannot stop.
-func (s backupRestore) checkReachesApps(ctx context.Context) error {
+func (s *backupRestore) checkReachesApps(ctx context.Context) error {
 	list, err := s.listDeployments(ctx, s.AppRef(""))
 	for _, d := range list {
 		if !s.deployment(d).isHere() {
@@ -86,7 +121,7 @@ func (s backupRestore) checkReachesApps(ctx context.Context) error {
 }
 
 // checkAppsReturn refuses to replace a workspace by a backup whose apps lack their recipes or their images.
-func (s backupRestore) checkAppsReturn(ctx context.Context) error {
+func (s *backupRestore) checkAppsReturn(ctx context.Context) error {
 	if s.restore.Phase() != projectpb.Restore_PHASE_FETCHING {
 		return nil
 	}
@@ -111,7 +146,7 @@ func (s backupRestore) checkAppsReturn(ctx context.Context) error {
 }
 
 // deploy starts the apps that do not serve yet, except those whose volumes are lacking.
-func (s backupRestore) deploy(ctx context.Context) error {
+func (s *backupRestore) deploy(ctx context.Context) error {
 	c, restore := s.restore.Work.GetCheckpoint(), s.restore.Work.GetRestore()
 	recipes, err := data.ListRecipes(ctx, s.Job, c)
 	if err != nil {
@@ -138,7 +173,7 @@ func (s backupRestore) deploy(ctx context.Context) error {
 }
 
 // destroyUnreleased destroys what an interrupted job has deployed of apps that do not serve.
-func (s backupRestore) destroyUnreleased(ctx context.Context, apps []*checkpointpb.App) error {
+func (s *backupRestore) destroyUnreleased(ctx context.Context, apps []*checkpointpb.App) error {
 	list, err := s.listDeployments(ctx, s.AppRef(""))
 	if err != nil {
 		return err

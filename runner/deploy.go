@@ -152,6 +152,7 @@ func (s *deployStage) plan(
 		Hosts:      s.hosts,
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
+	req.ImageReady = func(ctx context.Context, name string) { saveImage(ctx, s.appPipeline, name) }
 	req.Ports.Extra = s.app.Service.GetExtraPorts()
 	req.Entrypoint.HealthCommand = s.app.Service.GetHealth().GetCommand()
 	req.Entrypoint.OwnAddress = s.app.Service.GetOwnAddress()

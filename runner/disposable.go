@@ -37,7 +37,7 @@ func isolate(p *pipeline) error {
 	if p.replay != nil {
 		known.Isolation.SourceVariables = nil // The recipes have their values.
 	}
-	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.Spec.GetVariables(), Output: p.Output()}
+	values := confine.Values{Known: known, Stored: p.attempt.assign.GetProjectVariables(), Given: p.Spec.GetVariables(), Output: p.Output()}
 	return values.Apply(p.project)
 }
 

@@ -41,7 +41,7 @@ func (s initStage) run(ctx context.Context) error {
 
 func (s initStage) check() (string, error) {
 	p := s.pipeline
-	options := p.folder.options(p.Spec, p.attempt.stored, p.keepsDirectories())
+	options := p.folder.options(p.Spec, p.attempt.assign.GetProjectVariables(), p.keepsDirectories())
 	options.Legacy = legacyOf(p.Registration)
 	options.Placeholders = true
 	var err error

@@ -56,7 +56,7 @@ func newOperation(a *attempt) *operation {
 	}
 	credentials := a.assign.GetGit().GetCredentials()
 	o.Log.Hide(a.assign.GetToken(), credentials.GetPassword(), credentials.GetSshKey())
-	o.SetSecrets(a.stored)
+	o.SetSecrets(a.assign.GetProjectVariables())
 	return o
 }
 
@@ -77,7 +77,7 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_ROLLBACK:
 		return rollbackStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_DATA_ROLLBACK:
-		if o.Spec.GetCheckpoint().GetRestore() != nil {
+		if o.Spec.RestoreMode().IsInPlace() {
 			return restoreInPlace(ctx, o)
 		}
 		return rollBackData(ctx, o)
@@ -98,6 +98,8 @@ func (o *operation) run(ctx context.Context) error {
 		return newImageCheck(o).run(ctx)
 	case jobpb.Operation_OPERATION_UPDATE:
 		return updateImages(ctx, o)
+	case jobpb.Operation_OPERATION_REDEPLOY:
+		return redeploy(ctx, o)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_FORK:
@@ -131,6 +133,7 @@ func (o *operation) data() data.Job {
 		Servers:       o.attempt.runner.serverAddrs(),
 		Programs:      containers.Programs{Entrypoint: o.config.findEntrypoint, Supervisor: o.config.findSupervisor},
 		PreviewLimits: previewLimits(o.Registration),
+		IsConfined:    o.attempt.job.GetConfined(),
 	}
 }
 

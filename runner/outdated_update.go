@@ -180,7 +180,7 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 			present.Databases = append(present.Databases, &checkpointpb.Database{Name: image.GetName()})
 		}
 	}
-	r := &replay{checkpoint: present, recipes: u.recipes}
+	r := &replay{checkpoint: present, recipes: u.recipes, isUpdate: true}
 	return r.withPipeline(ctx, u.operation, func(p *pipeline) error { return u.deploy(ctx, p) })
 }
 

@@ -64,7 +64,7 @@ func (p *pipeline) run(ctx context.Context) error {
 		return nil
 	}
 	confine.WarnOfWithheld(p.Output(), p.Spec.GetProject(), p.Registration)
-	p.project, err = p.folder.load(p.Spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
+	p.project, err = p.folder.load(p.Spec, p.attempt.assign.GetProjectVariables(), p.keepsDirectories(), &valueProvider{ctx, p.operation})
 	if err != nil {
 		return err
 	}

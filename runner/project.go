@@ -52,5 +52,5 @@ func (p *Project) validFor(o *operation) bool {
 	if len(known.GetForbidden())+len(known.GetWithheldVariables())+len(known.GetWithheldConfig()) > 0 {
 		return false
 	}
-	return len(o.attempt.stored) == 0 && time.Since(p.loaded) < maxProjectAge
+	return len(o.attempt.assign.GetProjectVariables()) == 0 && time.Since(p.loaded) < maxProjectAge
 }

@@ -50,6 +50,7 @@ func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin
 		return err
 	}
 	row := &recipepb.Recipe{Id: id, Image: part.Image, SourceImage: artifact.Description}
+	row.SavedImage = s.attempt.images.find(part.Image)
 	row.Origin = proto.CloneOf(s.origin)
 	if source.FollowsTag && len(part.AddedPaths) > 0 {
 		row.Origin.AddedPaths = part.AddedPaths

@@ -24,15 +24,15 @@ import (
 
 // replay is what a pipeline has in the place of a project's files.
 type replay struct {
-	checkpoint *checkpointpb.Checkpoint
+	checkpoint *checkpointpb.Checkpoint // only a list of databases if the recipes are those that serve
+	isUpdate   bool                     // the apps get newer builds
 	recipes    map[string]recipe.Opened // by app
 	images     map[string]string        // the names of images that replace those in the recipes
 	unplaced   sync.Map                 // has the names of the apps that go without their placement
 }
 
-// restores reports whether the apps get data that has been through their migrations. An update deploys the recipes that
-// serve instead, so its checkpoint is only a list of databases, without an ID. The replay may be nil.
-func (r *replay) restores() bool { return r != nil && r.checkpoint.GetId() != "" }
+// restores reports whether the apps get data that has been through their migrations. The replay may be nil.
+func (r *replay) restores() bool { return r != nil && !r.isUpdate }
 
 // isConfined reports whether a limited token has written the recipe of an app. The replay may be nil.
 func (r *replay) isConfined(app string) bool { return r != nil && r.recipes[app].GetConfined() }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
 	"waypoint/internal/amount"
 	"waypoint/runner/data"
 )
@@ -35,16 +36,15 @@ func restoreInPlace(ctx context.Context, o *operation) error {
 	if err := r.Load(ctx); err != nil {
 		return err
 	}
-	if work.GetFromBucket() && work.GetVolume() == "" { // The parts that fetch volumes get their image themselves.
+	if o.Spec.RestoreMode().ReadsBucket() && work.GetVolume() == "" { // The parts that fetch volumes get their image themselves.
 		if err := restoreImages(ctx, o, r); err != nil {
 			return err
 		}
 	}
-	if work.GetRecreates() {
+	if o.Spec.RestoreMode() == jobpb.Recreate {
 		return r.Recreate(ctx)
 	}
-	isWhole := work.GetVolume() == "" && work.GetDatabase() == ""
-	back := &wayBack{operation: o, to: r.Work.GetCheckpoint(), images: r.Images, returnsApps: isWhole}
+	back := &wayBack{operation: o, to: r.Work.GetCheckpoint(), images: r.Images, returnsApps: work.IsWhole()}
 	return r.RunInPlace(ctx, back.frame)
 }
 
@@ -72,6 +72,9 @@ func (w *wayBack) frame(ctx context.Context, install func(context.Context) error
 		u := w.attempt.update
 		w.undo = u.checkpoint
 		if err := install(ctx); err != nil {
+			return err
+		}
+		if err := data.FlushCaches(ctx, w.data()); err != nil {
 			return err
 		}
 		u.postpone(func(ctx context.Context) error { return data.StartReplaced(ctx, w.data(), w.to) })

@@ -36,7 +36,7 @@ func (s fetchStage) openStored() (*projectFolder, error) {
 // autoInit lets a checkout do without a project file. See gitpb.Source.AutoInit.
 func (s fetchStage) autoInit(f *projectFolder) error {
 	f.forcesName = true
-	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.stored, Given: s.Spec.GetVariables()})
+	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.assign.GetProjectVariables(), Given: s.Spec.GetVariables()})
 	if _, err := os.Lstat(path); err == nil {
 		return nil
 	}

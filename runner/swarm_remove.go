@@ -75,7 +75,7 @@ func (s swarmStage) loseVolumes(
 		remedy := `it has no backup; to go on without its data, run "waypoint up -volumes-here"`
 		if at := record.GetBackups().GetStatus().GetBackedUpAt(); at != nil {
 			remedy = fmt.Sprintf(`restore its backup of %s with `+
-				`"waypoint volume restore -project=%s -workspace=%s -host=HOST %s"`,
+				`"waypoint restore -project=%s -workspace=%s -host=HOST %s"`,
 				volumes.TimeText(at.AsTime()), record.GetProject(), v.GetWorkspace(), v.GetName())
 		}
 		fmt.Fprintf(output, "lost: volume %s of project %s in workspace %s; %s\n",
@@ -108,7 +108,7 @@ func (s swarmStage) lostMembers(ctx context.Context, host string, removal swarm.
 		remedy := `"waypoint up" replaces it with a copy of the others' data`
 		if len(members) == 1 {
 			what = "the only member"
-			remedy = `if its backups are in a bucket, see "waypoint database restore -help"`
+			remedy = `if its backups are in a bucket, use "waypoint restore -newest -as=COPY DATABASE"`
 		}
 		s.Printf("lost: %s of database %s of project %s in workspace %s; %s\n",
 			what, db.Name(), db.GetApp().GetProject(), db.GetApp().GetWorkspace(), remedy)

@@ -287,6 +287,6 @@ create-slots)
 	create_slots
 	await_last_wal
 	;;
-refuse) fail "this member has no data, and no other one is known to have any: start the machines of the others, or use \"waypoint database restore\"" ;;
+refuse) fail "this member has no data, and no other one is known to have any: start the machines of the others, or use \"waypoint restore -newest -as=COPY DATABASE\"" ;;
 *) fail "unknown action $1" ;;
 esac

@@ -69,7 +69,7 @@ func (j Job) warnOfLeftOut(c *checkpointpb.Checkpoint) {
 		}
 	}
 	for _, db := range c.GetDatabases() {
-		if db.GetLsn() == "" && db.GetFailure() == "" {
+		if db.GetLsn() == "" && db.GetFailure() == "" && !db.GetRecord().GetSpec().GetCache() {
 			j.Printf("left out: database %s (Redis has only backups of its own)\n", db.GetName())
 		}
 	}

@@ -52,15 +52,16 @@ func (r *BackupRestore) Advance(ctx context.Context, phase projectpb.Restore_Pha
 }
 
 // Run reads all backups while the apps serve, and exchanges the data in the frame. Afterward the apps can be deployed.
-func (r *BackupRestore) Run(ctx context.Context, frame Frame) error {
+// It calls stopApps before it makes a backup of the present state.
+func (r *BackupRestore) Run(ctx context.Context, stopApps func(context.Context) error, frame Frame) error {
 	if err := r.checkJournal(ctx); err != nil {
 		return err
 	}
 	isFetched := false
 	driver := Driver{Items: r.items(), RunStage: r.Job.Stage, KeepsGoing: true, Warn: r.Job.warn}
 	err := driver.Run(ctx, func(ctx context.Context, install func(context.Context) error) error {
-		if r.Phase() == projectpb.Restore_PHASE_FETCHING && r.Job.Spec.GetCheckpoint().GetKeepsPresent() {
-			if err := r.keepPresent(ctx); err != nil {
+		if r.Phase() == projectpb.Restore_PHASE_FETCHING && r.Job.Spec.GetCheckpoint().BacksUpPresent() {
+			if err := r.keepPresent(ctx, stopApps); err != nil {
 				return err
 			}
 		}
@@ -74,6 +75,9 @@ func (r *BackupRestore) Run(ctx context.Context, frame Frame) error {
 		return fmt.Errorf("%w; the workspace keeps its apps and its data", err)
 	}
 	if err != nil {
+		return err
+	}
+	if err := FlushCaches(ctx, r.Job); err != nil {
 		return err
 	}
 	if err := r.Advance(ctx, projectpb.Restore_PHASE_DEPLOYING); err != nil {

@@ -50,7 +50,7 @@ func askForCheckpoint(ctx context.Context, j *job.Job) (*checkpointpb.Checkpoint
 	defer cancel()
 	deadline := time.Now().Add(failoverLimit)
 	for {
-		isForced := j.Spec.GetCheckpoint().GetRestore().GetForce() // Its visitors wait.
+		isForced := j.Spec.IsForcedRestore() // Its visitors wait.
 		isLast := isForced || time.Now().After(deadline)
 		request := &checkpointpb.TakeRequest{Fence: j.Fence, SkipBroken: isLast && (isForced || j.Spec.BacksUpWorkspace())}
 		answer, err := checkpointpb.NewCheckpointServiceClient(j.Conn).Take(ctx, request, client.Waits(checkpointLimit))

@@ -17,6 +17,8 @@ type Job struct {
 	Servers       []string // the servers' addresses for entrypoints
 	Programs      containers.Programs
 	PreviewLimits *plugin.Limits
+	// IsConfined is true if a limited token has caused the job. Such a token cannot choose the runner of a backup.
+	IsConfined bool
 }
 
 // Databases returns a job's access to the databases of its workspace.

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/runner/databases"
+	"waypoint/runner/job"
 	"waypoint/runner/volumes"
 )
 
@@ -28,25 +30,26 @@ func (r *BackupRestore) RunInPlace(ctx context.Context, frame Frame) error {
 			return fmt.Errorf("nothing was changed, because the present state cannot be saved: %w", err)
 		}
 	}
+	fromBucket := j.Spec.RestoreMode().ReadsBucket()
 	var snapshots, newer []volumes.Rollback
 	var err error
-	if !work.GetFromBucket() {
+	if !fromBucket {
 		snapshots, err = volumes.PlanRollback(ctx, j.copies(), c)
 	}
-	if err == nil && work.GetVolume() == "" && work.GetDatabase() == "" {
+	if err == nil && work.IsWhole() {
 		newer, err = volumes.PlanNewer(ctx, j.copies(), c)
 	}
 	if err != nil {
 		return err
 	}
-	driver := Driver{RunStage: j.Stage, Unlimited: !work.GetFromBucket(), Warn: j.warn}
+	driver := Driver{RunStage: j.Stage, Unlimited: !fromBucket, Warn: j.warn}
 	driver.Items = slices.Concat(snapshotItems(slices.Concat(snapshots, newer)), r.volumeItems())
 	for _, saved := range c.GetDatabases() {
 		if saved.GetLsn() == "" && work.GetSourceId() == "" {
 			continue
 		}
 		swap := databases.Rollback{Job: Databases(j), Checkpoint: c, Saved: saved, UpdateID: j.Fence.GetJobId()}
-		if work.GetFromBucket() {
+		if fromBucket {
 			swap.Bucket = new(r.databaseSwap(saved))
 		}
 		driver.Items = append(driver.Items, rollbackItem(swap))
@@ -72,19 +75,18 @@ func (r *BackupRestore) Recreate(ctx context.Context) error {
 	return Driver{Items: r.items(), RunStage: r.Job.Stage, Warn: r.Job.warn}.Run(ctx, Unframed)
 }
 
-// keepPresent takes a kept checkpoint before a restore in steps destroys the apps. Only "waypoint restore" without force
-// depends on it.
-func (r *BackupRestore) keepPresent(ctx context.Context) error {
+// keepPresent makes the backup that undoes a restore in steps. The apps stop first, so that it has all that they have
+// confirmed. Only "waypoint restore" without force depends on it.
+func (r *BackupRestore) keepPresent(ctx context.Context, stopApps func(context.Context) error) error {
 	j, work := r.Job, r.Job.Spec.GetCheckpoint().GetRestore()
 	if work != nil && !work.GetForce() {
-		c, err := TakeCheckpoint(ctx, j.Job)
-		if err == nil {
-			err = Databases(j).Archives().Secure(ctx, c)
-		}
-		if err != nil {
+		if err := savePresent(ctx, j, stopApps); err != nil {
 			return fmt.Errorf("the present state cannot be saved: %w", err)
 		}
 		return nil
+	}
+	if err := stopApps(ctx); err != nil {
+		j.warn(fmt.Errorf("an undo may lack the last writes: %w", err))
 	}
 	return j.Stage(CheckpointStage, "", func() (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, keepLimit)
@@ -96,5 +98,30 @@ func (r *BackupRestore) keepPresent(ctx context.Context) error {
 			return "going on without one", nil
 		}
 		return "backup " + answer.GetCheckpoint().GetId(), nil
+	})
+}
+
+// savePresent is keepPresent for a restore that must not go on without the backup.
+func savePresent(ctx context.Context, j Job, stopApps func(context.Context) error) error {
+	archives := Databases(j).Archives()
+	if err := archives.AwaitBaseBackups(ctx); err != nil { // Visitors must not wait for these.
+		j.warn(err) // The backup refuses a database that it needs.
+	}
+	if err := stopApps(ctx); err != nil {
+		return err
+	}
+	if !j.Spec.GetCheckpoint().GetSavesPresent() {
+		c, err := TakeCheckpoint(ctx, j.Job)
+		if err != nil {
+			return err
+		}
+		return archives.Secure(ctx, c)
+	}
+	target := job.HostTarget(j.Job, j.Host)
+	if j.IsConfined {
+		target.RunnerId = ""
+	}
+	return j.Stage(CheckpointStage, "", func() (string, error) {
+		return job.RunPart(ctx, j.Job, jobpb.NewBackupOfRestore(j.Spec, j.Fence, target), j.Progress(CheckpointStage))
 	})
 }

@@ -57,7 +57,20 @@ func Revert(ctx context.Context, j Job, c *checkpointpb.Checkpoint, updateID str
 	if err != nil {
 		return err
 	}
-	return driver.Run(ctx, Unframed)
+	if err := driver.Run(ctx, Unframed); err != nil {
+		return err
+	}
+	return FlushCaches(ctx, j)
+}
+
+// FlushCaches empties the caches of a workspace whose data has gone back. A restore with force only warns of a failure.
+func FlushCaches(ctx context.Context, j Job) error {
+	err := databases.FlushCaches(ctx, Databases(j))
+	if err != nil && j.Spec.IsForcedRestore() {
+		j.warn(err)
+		return nil
+	}
+	return err
 }
 
 // ReturnVolumes takes the volumes of a deployment that has failed back to the snapshots of its way back. No version of

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
@@ -79,6 +80,20 @@ func saveImages(
 		}
 	}
 	return images, nil
+}
+
+// SaveImageAhead copies the image of a version that is about to start. It gives up soon if the bucket is away.
+func SaveImageAhead(ctx context.Context, j Job, name string) (*checkpointpb.Image, error) {
+	const probeLimit, uploadLimit = 3 * time.Second, 10 * time.Minute
+	probeCtx, cancel := context.WithTimeout(ctx, probeLimit)
+	defer cancel()
+	if err := imageBucket(j).Try(probeCtx); err != nil {
+		return nil, fmt.Errorf("try the cluster's bucket: %w", err)
+	}
+	j.Printf("saving the image in the cluster's bucket\n")
+	ctx, cancel = context.WithTimeout(ctx, uploadLimit)
+	defer cancel()
+	return saveImage(ctx, j, neededImage{name: name})
 }
 
 func saveImage(ctx context.Context, j Job, needed neededImage) (*checkpointpb.Image, error) {

@@ -223,7 +223,7 @@ func restoreBackup(w *world) func() error {
 			if err := r.Load(ctx); err != nil || r.Phase() == projectpb.Restore_PHASE_DEPLOYING {
 				return err
 			}
-			return r.Run(ctx, w.stopApps)
+			return r.Run(ctx, func(context.Context) error { return nil }, w.stopApps)
 		})
 	}
 }

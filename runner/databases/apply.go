@@ -42,6 +42,10 @@ func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, e
 		BackupEvery: durationpb.New(block.Backup.Every),
 		BackupKeep:  durationpb.New(block.Backup.Keep),
 		LeftOut:     block.NoBackup,
+		Cache:       block.Cache,
+	}
+	if block.Cache && !engine.Traits().Snapshots {
+		return nil, nil, errs.New(errs.Invalid, `%s: only Redis can be a cache: remove "cache = true"`, block.Use.Position())
 	}
 	err = engine.Describe(body, spec)
 	if err == nil {

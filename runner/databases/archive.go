@@ -112,6 +112,9 @@ func (a Archives) CheckReversible(ctx context.Context) error {
 	list, err := a.job.list(ctx)
 	for _, status := range list {
 		db := status.GetDatabase()
+		if isCacheInUse(db) && status.With(databasepb.Role_ROLE_PRIMARY) == nil {
+			return errs.New(errs.Unavailable, "the cache %s could not be flushed: %s", db.Name(), status.GetSummary())
+		}
 		if db.GetState() != databasepb.State_STATE_READY || db.IsFormer() || engines.TraitsOf(db).Snapshots {
 			continue
 		}

@@ -197,7 +197,12 @@ func (t *target) exec(
 	if id == "" {
 		return errs.New(errs.Unavailable, "%s", status.GetSummary())
 	}
-	return t.execIn(ctx, id, database.Command(action, args...), input, t.Output, t.Output)
+	var complaint shorten.Tail
+	err := t.execIn(ctx, id, database.Command(action, args...), input, t.Output, io.MultiWriter(t.Output, &complaint))
+	if errors.Is(err, errExited) {
+		return complaint.Explain(err)
+	}
+	return err
 }
 
 // execIn runs a command in the member with an instance ID.

@@ -152,7 +152,8 @@ func (t *target) discard(ctx context.Context) {
 func (t *target) inheritImage(ctx context.Context, source *target, work *jobpb.DatabaseWork) (err error) {
 	spec := t.db.GetSpec()
 	from := source.db.GetSpec()
-	if work.GetImage() == "" && source.isHere() {
+	isInRegistry := from.GetPlacement().GetSwarm() != "" && t.pool.Swarm != "" // The runners' registries outlast a swarm.
+	if work.GetImage() == "" && (source.isHere() || isInRegistry) {
 		spec.Image, err = t.containers().Share(ctx, from.GetImage(), t.Programs.Entrypoint)
 		if err == nil {
 			return t.provideImage(ctx, false)

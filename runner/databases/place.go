@@ -95,7 +95,7 @@ func (t *target) placeBeside(other *target) error {
 // errDataIsGone is the error for a database all of whose members were on machines that have left the swarm.
 func errDataIsGone(m *databasepb.Member) error {
 	return errs.New(errs.Conflict, "its data is on %s, which is not in the swarm: "+
-		`let that machine join again, or use "waypoint database restore"`, m.GetHost())
+		`let that machine join again, or use "waypoint restore -newest -as=COPY DATABASE"`, m.GetHost())
 }
 
 // membersToKeep returns the argument "wanted" of place for a database without a block, or for its copy.

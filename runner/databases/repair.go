@@ -30,9 +30,14 @@ func (j *Job) Repair(ctx context.Context, name string, force bool) (string, erro
 		return "left alone, because it is being created, replaced or destroyed", nil
 	case old.GetSwarm() == "":
 		return `left alone, because it is not in a swarm; "waypoint up" moves it into one`, nil
-	case old.GetSwarm() != t.pool.Swarm:
-		return "", errs.New(errs.Conflict,
-			`it is in a swarm that this machine's Docker engine is not in: add -remote, or run "waypoint up"`)
+	case old.GetSwarm() != t.pool.Swarm: // A recovery has made a new swarm.
+		if err := t.checkReach(); err != nil {
+			return "", err
+		}
+		if err := t.moveToSwarm(ctx); err != nil {
+			return "", err
+		}
+		old = t.db.GetSpec().GetPlacement()
 	}
 	remaining := t.withoutLost(old)
 	if len(remaining.GetMembers()) == 0 {
@@ -102,12 +107,12 @@ func (t *target) continueAlone(ctx context.Context, last *databasepb.Member, for
 	err = t.execIn(ctx, status.Member(last.GetName()).GetInstanceId(), argv, nil, t.Output, t.Output)
 	switch {
 	case errors.Is(err, errExited) && force:
-		return errs.New(errs.Conflict, `its last member, %s, cannot take over: use "waypoint database restore"`,
-			last.GetName())
+		return errs.New(errs.Conflict, `its last member, %s, cannot take over: use "waypoint restore -newest -as=COPY %s"`,
+			last.GetName(), t.db.Name())
 	case errors.Is(err, errExited):
 		return errs.New(errs.Conflict, "its last member, %s, may lack confirmed writes: "+
-			`use "waypoint database restore", or accept their loss with `+
-			`"waypoint database repair %s -project=%s -workspace=%s -force"`,
+			`use "waypoint restore -newest -as=COPY %s", or accept their loss with `+
+			`"waypoint database repair %[2]s -project=%s -workspace=%s -force"`,
 			last.GetName(), t.db.Name(), t.Project, t.Workspace)
 	case err == nil && t.engine.Traits().Asynchronous:
 		return t.start(ctx, last)

@@ -69,11 +69,11 @@ func keptIn(former *databasepb.Database) string {
 	return fmt.Sprintf(`is in the database %s, until "waypoint database destroy %[1]s"`, former.Name())
 }
 
-// isStranded reports whether the database has no primary, and has lost the machines of all but one of several members.
+// isStranded reports whether the database has no primary, and has lost its only machine, or all but one of several.
 // Restarting the last member does not make it a primary, so a job would wait for it until stallLimit.
 func (t *target) isStranded() bool {
 	placement := t.db.GetSpec().GetPlacement()
-	if t.hadPrimary || len(placement.GetMembers()) == 1 {
+	if t.hadPrimary || len(placement.GetMembers()) == 1 && len(t.withoutLost(placement).GetMembers()) == 1 {
 		return false
 	}
 	up := 0

@@ -101,8 +101,7 @@ func (t *target) checkFormat(format string) error {
 	}
 	how := "add a database with another name, copy the data with \"waypoint database import\""
 	if t.engine.Traits().Restores(spec.GetFormat(), format) {
-		how = fmt.Sprintf(`make a copy with "waypoint database restore %s -as=NAME -image=%s"`,
-			t.db.Name(), spec.GetBaseImage())
+		how = fmt.Sprintf(`make a copy with "waypoint restore -as=NAME -image=%s %s"`, spec.GetBaseImage(), t.db.Name())
 	}
 	return errs.New(errs.Conflict, "its data is for %s, and %s has %s: choose an image that has the same, or %s, "+
 		`and put it in this one's place with "waypoint database replace"`,

@@ -68,7 +68,7 @@ func (u *Upgrade) buildImage(ctx context.Context, t *target) error {
 // check refuses a database of which no complete copy can be made.
 func (u *Upgrade) check(ctx context.Context) error {
 	if u.source.engine.Traits().Upgrades == nil {
-		return errs.New(errs.Invalid, `only PostgreSQL is upgraded in this way: use "waypoint database restore -image"`)
+		return errs.New(errs.Invalid, `only PostgreSQL is upgraded in this way: use "waypoint restore -as=COPY -image=IMAGE %s"`, u.Name)
 	}
 	if err := u.source.checkReach(); err != nil {
 		return err

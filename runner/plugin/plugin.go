@@ -253,6 +253,8 @@ type DeployRequest struct {
 	Output     io.Writer
 	// BeforeStart is for platforms with Plan.AnnouncesStart. If it fails, they start no instances. It may be nil.
 	BeforeStart func(context.Context, Start) error
+	// ImageReady is for a Recorder, which calls it with the image of the instances before any version stops. It may be nil.
+	ImageReady func(ctx context.Context, name string)
 }
 
 // Start describes the last moment before the instances of a deployment start. The machines have the image, and the
@@ -270,6 +272,13 @@ func (r *DeployRequest) Announce(ctx context.Context, start Start) error {
 		return nil
 	}
 	return r.BeforeStart(ctx, start)
+}
+
+// AnnounceImage calls ImageReady, unless that is nil.
+func (r *DeployRequest) AnnounceImage(ctx context.Context, name string) {
+	if r.ImageReady != nil {
+		r.ImageReady(ctx, name)
+	}
 }
 
 // Sibling is another app that the project file deploys. If the file gives two apps the same volume or directory,

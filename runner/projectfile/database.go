@@ -50,6 +50,9 @@ type databaseBlock struct {
 	// one of them exists, or a container of Docker Compose for a service of this name, the database is created only
 	// with `-switch-database`. There are none by default.
 	FormerVolumes []string `hcl:"former_volumes,optional"`
+	// Cache, if true, says that apps can do without the data of this Redis. It is then flushed when their other data goes
+	// back, and prevents neither atomic updates nor atomic restores. Never set it for a queue. The default is false.
+	Cache bool `hcl:"cache,optional"`
 	// BackedUp, if false, keeps the database's backups out of the [cluster's bucket](../operations/backups.md). They
 	// stay on the machines of its members. The default is true.
 	BackedUp *bool                `hcl:"backup,optional"`
@@ -73,6 +76,7 @@ type Database struct {
 	Resources map[string]string
 	Backup    Backup
 	NoBackup  bool // it is left out of the cluster's bucket
+	Cache     bool
 	// FormerVolumes are the volumes that may have data which the database is to take over.
 	FormerVolumes []string
 }
@@ -124,6 +128,7 @@ func (l *loader) addDatabase(header databaseHeader, scope *hcl.EvalContext) hcl.
 		Resources: block.Resources,
 		Backup:    backup,
 		NoBackup:  noBackup,
+		Cache:     block.Cache,
 
 		FormerVolumes: block.FormerVolumes,
 	})

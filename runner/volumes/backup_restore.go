@@ -115,6 +115,13 @@ func (r BackupRestore) Compare(ctx context.Context) (string, error) {
 
 // read gives a toolbox the files of the backup, or of the job's point, and returns the size of the backup.
 func (r BackupRestore) read(ctx context.Context, spare *dockervolume.Volume, toolbox *dockervolume.Toolbox) (size uint64, _ error) {
+	point := r.Job.Spec.GetCheckpoint().GetPoint()
+	if point.JoinOf(r.name()) != nil { // The journal has all of its files.
+		if err := toolbox.Demand(ctx, r.Job.Output, "mkdir", "-p", dockervolume.ScratchDir+dockervolume.DataDir); err != nil {
+			return 0, fmt.Errorf("make an empty directory on %s: %w", spare.Host, err)
+		}
+		return 0, journal{r.Job}.replay(ctx, spare, toolbox, point)
+	}
 	store := r.saved().GetRepository().GetStore()
 	r.Job.Hide(store.GetSecretAccessKey())
 	r.Job.Hide(r.Work.GetPasswords()...)
@@ -131,7 +138,7 @@ func (r BackupRestore) read(ctx context.Context, spare *dockervolume.Volume, too
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", store.Location(), err)
 	}
-	return size, journal{r.Job}.replay(ctx, spare, toolbox, r.Job.Spec.GetCheckpoint().GetPoint())
+	return size, journal{r.Job}.replay(ctx, spare, toolbox, point)
 }
 
 func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, expires bool) (string, error) {
@@ -148,11 +155,13 @@ func (r BackupRestore) fetch(ctx context.Context, spare *dockervolume.Volume, ex
 		return "", err
 	}
 	// Restic does not sync, and after a loss of power the cluster would still take the volume for restored.
-	code, err := toolbox.Run(ctx, []string{"sync"}, nil, r.Job.Output, r.Job.Output)
-	if err == nil && code != 0 {
-		err = fmt.Errorf("sync the files on %s: exit code %d", spare.Host, code)
+	if err := toolbox.Demand(ctx, r.Job.Output, "sync"); err != nil {
+		return "", fmt.Errorf("sync the files on %s: %w", spare.Host, err)
 	}
-	return fmt.Sprintf("read and verified %s on %s", amount.Bytes(size), spare.Host), err
+	if r.Job.Spec.GetCheckpoint().GetPoint().JoinOf(r.name()) != nil {
+		return "read from the journal and verified on " + spare.Host, nil
+	}
+	return fmt.Sprintf("read and verified %s on %s", amount.Bytes(size), spare.Host), nil
 }
 
 func (r BackupRestore) install(ctx context.Context, spare *dockervolume.Volume) (string, error) {

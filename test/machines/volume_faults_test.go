@@ -110,7 +110,7 @@ func TestNothingStartsOnAnEmptyVolume(t *testing.T) {
 	must.NoError(t, s.Replace(node))
 	refusesUp(t, ctx, s, "on n1, which is down")
 	await(func(v *volumepb.Volume) bool { return v.GetProblem() != "" })
-	sees(t, ctx, s, "waypoint volume restore -host=HOST uploads", "status")
+	sees(t, ctx, s, "waypoint restore -host=HOST uploads", "status")
 
 	must.NoError(t, s.BootEngine(ctx, node))
 	await(missing)
@@ -152,7 +152,7 @@ func deleteBehindTheSwarm(t *testing.T, ctx context.Context, m *machines.Machine
 func refusesUp(t *testing.T, ctx context.Context, s *machines.Swarm, want string) {
 	t.Helper()
 	out := harness.Prints(t, s.Cluster.Command(ctx, "up", "-force"), 1, want)
-	if !strings.Contains(out, "volume restore -host") || strings.Contains(out, "stop v") {
+	if !strings.Contains(out, "waypoint restore -host") || strings.Contains(out, "stop v") {
 		t.Fatal("the refusal does not advise a restore, or has stopped the version that serves")
 	}
 }

@@ -139,7 +139,7 @@ func (m *member) begin(ctx context.Context, settings supervisor.Settings) error 
 	m.state = newState(m.number, mode == rejoinOthers, own.position)
 	switch mode {
 	case refuseToStart:
-		return errors.New(`this member has lost its data, and will not begin empty: use "waypoint database restore"`)
+		return errors.New(`this member has lost its data, and will not begin empty: use "waypoint restore -newest -as=COPY DATABASE"`)
 	case rejoinOthers:
 		return writeReplicated(stateDir)
 	case createData:

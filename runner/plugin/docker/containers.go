@@ -58,10 +58,10 @@ func deployContainers(
 	if err != nil {
 		return nil, err
 	}
-	config := image.Config
 	if err := checkImage(req, body, image); err != nil {
 		return nil, err
 	}
+	req.AnnounceImage(ctx, image.ID)
 	portTaken, err := makeRoom(ctx, e, req, body)
 	if err != nil {
 		return nil, err
@@ -70,9 +70,9 @@ func deployContainers(
 	if err != nil {
 		return nil, err
 	}
-	if hasEntrypoint && config.StopSignal != "" {
+	if hasEntrypoint && image.Config.StopSignal != "" {
 		// The image's signal comes first, so that a signal in the project file replaces it.
-		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+config.StopSignal)
+		l.env = slices.Insert(l.env, 0, plugin.EnvStopSignal+"="+image.Config.StopSignal)
 	}
 	l.labels[engine.LabelSettings] = settingsDigest(ctx, e, req, body, req.ID)
 	settings, err := e.Settings(ctx)

@@ -47,7 +47,7 @@ func TestVolumeIsKnownByItsID(t *testing.T) {
 	known := plugin.KnownVolumes{Volumes: []plugin.Volume{recorded}}
 	dockerd.Docker(t, "volume", "rm", recorded.Source)
 	_, err := b.planWith(known)
-	checkConflict(t, err, `"waypoint volume restore -host=HOST data", or add -volumes-here`)
+	checkConflict(t, err, `"waypoint restore -host=HOST data", or add -volumes-here`)
 	dockerd.Docker(t, "volume", "create", "--label="+engine.LabelProject+"="+b.app.Project, "--label="+engine.LabelWorkspace+"=default", recorded.Source)
 	_, err = b.planWith(known)
 	checkConflict(t, err, "volume data is missing")

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/pace"
+	"waypoint/internal/shorten"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -107,9 +108,10 @@ func checkRereadsHosts(ctx context.Context, e *engine.Engine, deployment string)
 	if len(found.Items) == 0 {
 		return errors.New("no container runs on this machine")
 	}
-	code, err := e.Exec(ctx, found.Items[0].ID, engine.EntrypointCommand("--fresh-hosts"), io.Discard, io.Discard)
+	var complaint shorten.Tail
+	code, err := e.Exec(ctx, found.Items[0].ID, engine.EntrypointCommand("--fresh-hosts"), io.Discard, &complaint)
 	if err == nil && code != 0 {
-		err = fmt.Errorf("exit code %d", code)
+		err = complaint.Explain(fmt.Errorf("exit code %d", code))
 	}
 	return err
 }

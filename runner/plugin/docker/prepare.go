@@ -49,12 +49,18 @@ func (Platform) Prepare(ctx context.Context, req *plugin.DeployRequest) (*plugin
 	}
 	defer e.Close()
 	if data.Swarm == "" {
-		_, _, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
+		image, _, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
+		if err == nil {
+			req.AnnounceImage(ctx, image.ID)
+		}
 		return nil, err
 	}
 	shared, err := shareImage(ctx, e, req, body)
 	if err != nil || shared.offline {
 		return nil, err
+	}
+	if name, err := engine.ImageName(shared.Artifact); err == nil {
+		req.AnnounceImage(ctx, name)
 	}
 	defer removePulls(context.WithoutCancel(ctx), e, req.App)
 	warnOfPull(req, pullOn(ctx, e, req, shared.Artifact, pullingTask()))

@@ -73,6 +73,7 @@ func deployService(
 	if err != nil {
 		return false, err
 	}
+	req.AnnounceImage(ctx, imageName)
 	login, err := registry.JobLogin(ctx, imageName, image.Artifact)
 	if err != nil {
 		return false, err

@@ -123,9 +123,11 @@ func (s *service) asDatabase() (*databaseBlock, error) {
 	if err := s.checkDatabaseAttributes(block); err != nil {
 		return nil, err
 	}
-	read := s.readRedis
-	if engine == "postgres" {
-		read = s.readPostgres
+	read := s.readPostgres
+	if engine == "redis" {
+		read = s.readRedis
+		block.notes = append(block.notes, "as a block, Redis can lose its last writes, has no journal, and prevents atomic "+
+			`updates and restores: for a cache, add "cache = true"; keep a queue as an app with a volume`)
 	}
 	if err := read(block, tag); err != nil {
 		return nil, err

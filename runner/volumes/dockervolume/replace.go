@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/shorten"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -269,8 +271,6 @@ func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err erro
 		undone := errs.New(errs.Conflict,
 			"cannot copy the files, so volume %s is as it was: check the free space of %s", v.name, v.Host)
 		return true, errors.Join(undone, engine.RemoveVolume(ctx, v.engine, created))
-	case err == nil:
-		err = fmt.Errorf("exit code %d", code)
 	}
 	if before != "" {
 		err = fmt.Errorf("%w; its earlier files are in volume %s", err, before)
@@ -291,12 +291,8 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 		return true, err
 	}
 	code, err := run()
-	switch {
-	case err != nil:
-	case code == 0 || code == swapUndone:
+	if err == nil {
 		err = r.Copies.Confirm()
-	default:
-		err = fmt.Errorf("exit code %d", code)
 	}
 	if err != nil {
 		return false, errs.New(errs.Conflict, "volume %s may be incomplete, and its apps stay stopped until it is "+
@@ -310,12 +306,20 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 }
 
 // prepareSwap makes the container that swaps the files, and changes nothing. The result runs swapScript, or the
-// entrypoint's equivalent for staged files, and returns the exit code.
+// entrypoint's equivalent for staged files, and returns 0, swapUndone or an error.
 func (v *Volume) prepareSwap(ctx context.Context, r Replacement, data, before mount.Mount) (func() (int, error), error) {
 	host := container.HostConfig{Mounts: []mount.Mount{data, before}}
 	kept := ""
 	if before.ReadOnly {
 		kept = "kept"
+	}
+	var complaint shorten.Tail
+	stderr := io.MultiWriter(v.output, &complaint)
+	explain := func(code int, err error) (int, error) {
+		if err == nil && code != 0 && code != swapUndone {
+			err = complaint.Explain(fmt.Errorf("exit code %d", code))
+		}
+		return code, err
 	}
 	if r.From == nil {
 		// The engine would create an empty volume in place of one that somebody has pruned.
@@ -324,13 +328,13 @@ func (v *Volume) prepareSwap(ctx context.Context, r Replacement, data, before mo
 		}
 		host.Mounts = append(host.Mounts, engine.VolumeAt(v.staged(), stagedDir, nil))
 		id, err := v.createHelper(ctx, r.Entrypoint, host, []string{"--swap", stagedDir, DataDir, before.Target, kept})
-		return func() (int, error) { return v.runHelper(ctx, id, nil, v.output) }, err
+		return func() (int, error) { return explain(v.runHelper(ctx, id, nil, stderr)) }, err
 	}
 	host.VolumesFrom = []string{r.From.id}
 	t, err := v.startToolbox(ctx, r.Image, host)
 	return func() (int, error) {
 		defer t.Close(ctx)
 		command := []string{"sh", "-c", swapScript, "sh", v.copyCommand(ctx, t, r.Entrypoint), kept}
-		return t.exec(ctx, command, nil, v.output, v.output)
+		return explain(t.exec(ctx, command, nil, v.output, stderr))
 	}, err
 }

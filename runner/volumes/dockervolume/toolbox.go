@@ -2,6 +2,7 @@ package dockervolume
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/shorten"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -104,6 +106,16 @@ func (t *Toolbox) Run(ctx context.Context, command, env []string, stdout, stderr
 	// The shell leaves the command's PID where toolboxMain looks for it.
 	recordPID := []string{"sh", "-c", `echo $$ >/tmp/pid && exec "$@"`, "sh"}
 	return t.exec(ctx, append(recordPID, command...), env, stdout, stderr)
+}
+
+// Demand runs a command, and fails with its last lines unless it succeeds.
+func (t *Toolbox) Demand(ctx context.Context, output io.Writer, command ...string) error {
+	var complaint shorten.Tail
+	code, err := t.Run(ctx, command, nil, output, io.MultiWriter(output, &complaint))
+	if err == nil && code != 0 {
+		err = complaint.Explain(fmt.Errorf("exit code %d", code))
+	}
+	return err
 }
 
 // exec runs a command that Close does not interrupt.

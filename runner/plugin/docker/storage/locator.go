@@ -19,7 +19,7 @@ const LabelExternal = "waypoint.external"
 // lostVolumeRemedy says what users can do about a volume that they cannot reach. The name is what the project file
 // calls the volume.
 func lostVolumeRemedy(name string) string {
-	return fmt.Sprintf(`restore a backup with "waypoint volume restore -host=HOST %s", `+
+	return fmt.Sprintf(`restore a backup with "waypoint restore -host=HOST %s", `+
 		`or add -volumes-here to go on without that data`, name)
 }
 

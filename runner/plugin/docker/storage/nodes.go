@@ -134,7 +134,7 @@ func usableNode(ctx context.Context, s *engine.Service) (*swarm.Node, error) {
 	found, err := s.Engine.Managers.NodeInspect(ctx, s.PinnedNode(), client.NodeInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return nil, errs.New(errs.Conflict, `the app's data is on a machine that has left the swarm: `+
-			`run "waypoint up", or restore a backup with "waypoint volume restore -host=HOST VOLUME"`)
+			`run "waypoint up", or restore a backup with "waypoint restore -host=HOST VOLUME"`)
 	}
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "inspect the machine of service %s: %w", s.Spec.Name, err)

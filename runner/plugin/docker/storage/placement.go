@@ -97,7 +97,7 @@ func (l *locator) freeNode() *swarm.Node {
 // never moves because of a placement.
 func (l *locator) checkPlaced(found layout) error {
 	node := found.node
-	remedy := `label that machine, or move its volumes with "waypoint volume restore -host=HOST VOLUME"`
+	remedy := `label that machine, or move its volumes with "waypoint restore -host=HOST VOLUME"`
 	if node == nil && found.writer() != "" {
 		node = engine.NodeNamed(l.nodes, found.writer())
 		remedy = `label that machine, or move its volumes with "waypoint volume move"`
