@@ -2,9 +2,13 @@ package machine
 
 import (
 	"context"
+	"flag"
 	"fmt"
+	"slices"
+	"strings"
 
 	"waypoint/command/cli"
+	"waypoint/command/output"
 	"waypoint/machine/admin/procedure"
 )
 
@@ -87,6 +91,8 @@ only machine, the command asks again when it is time to change your DNS records.
 // RecoverCommand returns the command "machine recover".
 func RecoverCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
+	var o procedure.RecoverOptions
+	f.Bool(&o.AcceptLoss, "accept-loss", "go on with volumes and databases although they may lack confirmed writes")
 	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
@@ -94,21 +100,38 @@ func RecoverCommand(runJob JobRunner) *cli.Command {
 		Args:     "DESTINATION",
 		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
 server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
-removes the lost machines, and restores their plain volumes from backups. A database whose remaining member has all
-confirmed writes serves again. For any other database, and for a volume whose writer is lost, it prints the commands
-that bring them back.
+removes the lost machines, and brings back all sites with their volumes and databases. The apps start in their
+recorded versions, without a build.
 
-It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
+Data that may lack writes goes on only after your answer on a terminal, or with -accept-loss. With -auto-approve alone,
+its sites stay down, and the exit code is 3. You can repeat the command while sites are down.
+
+It refuses while the cluster works, or another machine with a server responds. A recovery cannot be
 undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add". If no server is left,
 use the recovery file instead: "waypoint machine init -restore=FILE".
 
 ` + lifecycleHelp,
-		Examples: `waypoint machine recover root@a`,
-		Flags:    f,
+		Examples: `waypoint machine recover root@a
+			waypoint machine recover -auto-approve -accept-loss root@a`,
+		Flags: f,
 		Run: cli.WithOneArg("DESTINATION", func(ctx context.Context, env *cli.Env, destination string) error {
 			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
-				return procedure.Recover(ctx, s, destination)
+				o.Destination = destination
+				o.IsAsked = !r.approval.Given
+				o.Again = recoverAgain(f, destination)
+				return procedure.Recover(ctx, s, o)
 			})
 		}),
 	}
+}
+
+// recoverAgain returns the command line that goes on with a recovery, with the flags that reach the same cluster.
+func recoverAgain(f *cli.Flags, destination string) string {
+	words := []string{"waypoint machine recover -auto-approve -accept-loss"}
+	f.FlagSet.Visit(func(given *flag.Flag) {
+		if !slices.Contains([]string{"auto-approve", "yes", "accept-loss", "json", "token"}, given.Name) {
+			words = append(words, output.ShellWord("-"+given.Name+"="+given.Value.String()))
+		}
+	})
+	return strings.Join(append(words, output.ShellWord(destination)), " ")
 }

@@ -78,9 +78,8 @@ func TestDatabasesLeaveADrainedMachine(t *testing.T) {
 	l.PowerOff(lost...)
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`(?s)(dead.*){2}`, "operator", "members", "-stale") })
 	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 3, "may lack confirmed writes")
-	l.Waypoint("database", "repair", "cache", "-force")
+	l.Waypoint("machine", "recover", "root@"+survivor, approve, "-accept-loss")
 	l.redis("append", "word", " alone")
-	l.Waypoint("database", "repair", "db", "-force")
 	l.Visit()()
 
 	l.Wipe(Ready, lost...)

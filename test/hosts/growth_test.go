@@ -4,6 +4,8 @@ package hosts
 
 import (
 	"fmt"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,10 +67,52 @@ func TestTheFirstOfTwoMachinesRebootsAndIsLost(t *testing.T) {
 	verify = visitAll(l, app)
 	l.PowerOff("a")
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead|suspect`, "operator", "members", "-stale") })
-	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@b", approve), 3, "-no-apps")
-	l.Waypoint("volume", "move", "-project="+app.project, "-accept-loss", "-no-apps", approve, "data")
-	upIn(l, app.project, nil, "-remote", "-force")
+	l.Waypoint("machine", "recover", "root@b", approve, "-accept-loss")
 	verify()
+}
+
+// One site has its database and the writer of its volume on the lost machine. The other writes on the remaining one.
+func TestOneCommandBringsTheSitesOfAPairBack(t *testing.T) {
+	l, _, _ := startJournaled(t, "a", "b")
+	if first := awaitPair(l); first != "a" {
+		t.Fatalf("%s has the vote", first)
+	}
+	const database = "database \"db\" {\n  use \"postgres\" { version = \"15\" }\n}\n"
+	sql := func(project, statement string) string {
+		return strings.TrimSpace(l.Waypoint("database", "connect", "-project="+project, "db", "--", "-qAt", "-c", statement))
+	}
+	var sites []*site
+	for _, machine := range []string{"a", "b"} {
+		project := "on-" + machine
+		files := filesOf(l, "testdata/notes")
+		files["waypoint.hcl"] = fmt.Sprintf(notesProject, project, "", "")
+		if machine == "a" {
+			files["waypoint.hcl"] += database
+		}
+		upIn(l, project, files)
+		moveWithinPair(l, project, machine)
+		sites = append(sites, notesAt(l, project, urlOf(project)))
+	}
+	must.NoError(t, l.wantOutput(`db-1 +a `, "database", "status", "-project=on-a", "db"))
+	sql("on-a", "CREATE TABLE kept AS SELECT 'yes'")
+	verify := visitAll(l, sites...)
+	awaitJournals(l, sites...)
+	l.PowerOff("a")
+	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead|suspect`, "operator", "members", "-stale") })
+
+	const again = "waypoint machine recover -auto-approve -accept-loss root@b"
+	printed := harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@b", approve), 3, again)
+	if advice := regexp.MustCompile(`(?m)^ +waypoint .*`).FindAllString(printed, -1); len(advice) != 1 {
+		t.Errorf("the advice is %q", advice)
+	}
+	awaitWrites(l, sites[1]) // It has lost nothing, so it waits for no answer.
+	l.show(l.Laptop(strings.Fields(again)...))
+	verify()
+	if got := sql("on-a", "TABLE kept"); got != "yes" {
+		t.Errorf("the database has %q", got)
+	}
+	harness.Prints(t, l.Laptop(strings.Fields(again)...), 1, "nothing to recover")
+	awaitJournals(l, sites...)
 }
 
 // isOnBoth is isWhole for two machines.

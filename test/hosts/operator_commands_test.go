@@ -117,7 +117,7 @@ func (a *action) call(args ...string) error {
 
 // isToBeRepeated reports whether the command's output, or the status of its workspace, says to run it again.
 func (a *action) isToBeRepeated() bool {
-	if a.name == "backup restore" && a.wantOutput(`waypoint backup restore`, "status", "-workspace=default") == nil {
+	if a.name == "backup restore" && a.wantOutput(`waypoint restore`, "status", "-workspace=default") == nil {
 		return true
 	}
 	return regexp.MustCompile(`repeat the command|try again|restored again`).MatchString(a.output)

@@ -169,7 +169,7 @@ func (c Cluster) explainOmission(site *bucketpb.Site, progress *projectpb.Restor
 		}
 		return fmt.Sprintf(`%s: restore it with "waypoint restore %s"`, reason, flags)
 	case progress.IsUnfinished():
-		return fmt.Sprintf(`%s: to let it begin without its data, run "waypoint backup restore %s -start-empty"`, reason, flags)
+		return fmt.Sprintf(`%s: to let it begin without its data, run "waypoint restore %s -start-empty"`, reason, flags)
 	}
 	return reason + `: deploy it with "waypoint up"`
 }
@@ -212,10 +212,9 @@ func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *p
 	return reply.GetJob().GetId(), nil
 }
 
-// askPlanner lets a job restore the last state of a site, which is usually a point of its journal. A site
-// without files needs no point, because its databases get all of their archives.
+// askPlanner lets a job restore the last state of a site, which is usually a point of its journal.
 func (c Cluster) askPlanner(ctx context.Context, site *bucketpb.Site, work *jobpb.CheckpointWork, outcome *Site) error {
-	if !site.GetHasVolumes() {
+	if !site.GetHasVolumes() && (!site.GetHasJournal() || c.until != nil) { // Its databases get all of their archives.
 		return nil
 	}
 	request := &historypb.PlanRequest{Project: site.GetProject(), Workspace: site.GetWorkspace(), At: c.until}

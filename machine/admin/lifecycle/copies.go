@@ -22,7 +22,7 @@ func (d departure) planCopies(s *Summary, record *volumepb.Volume) bool {
 	switch {
 	case v == nil || v.GetRemoved():
 		return false
-	case !leaves(v.GetWriter()) && hasCopy:
+	case !leaves(v.GetWriter()) && hasCopy && !(d.recovers && IsStranded(v)):
 	case d.alive && (hasCopy || getsCopy(v, d.hasSuccessor)):
 		s.step("Hand %s over to a machine with a copy. Requests wait meanwhile, and nothing is lost.", name)
 	case d.alive:
@@ -38,9 +38,13 @@ func (d departure) planCopies(s *Summary, record *volumepb.Volume) bool {
 	case canTakeOver && !d.stale:
 		s.step("Let a copy take over %s. It has all confirmed writes.", name)
 	default:
-		s.step("Print the command with which %s goes on from its newest remaining copy.", name)
+		if d.recovers {
+			s.step("Let %s go on from its newest remaining copy, if you accept the loss.", name)
+		} else {
+			s.step("Print the command with which %s goes on from its newest remaining copy.", name)
+		}
 		text := fmt.Sprintf("perhaps the newest writes to %s, because no remaining copy is known to have all", name)
-		s.Losses = append(s.Losses, Loss{Text: text})
+		s.Losses = append(s.Losses, Loss{Text: text, dataID: v.GetId()})
 	}
 	return true
 }
@@ -77,12 +81,9 @@ func IsStranded(v *copiespb.Volume) bool {
 	return !isAccepted && (len(v.GetConfirmers()) == 0 || slices.ContainsFunc(v.GetConfirmers(), isGone))
 }
 
-// StrandedVolumes returns what brings back the volumes for which IsStranded is true.
-func (c *Cluster) StrandedVolumes() (todos []*Todo) {
-	for _, record := range c.Volumes {
-		if !IsStranded(record.GetCopies()) {
-			continue
-		}
+// Takeovers returns the commands that bring back the volumes for which IsStranded is true.
+func (c *Cluster) Takeovers() (todos []*Todo) {
+	for _, record := range c.StrandedVolumes() {
 		ref := VolumeRef(record)
 		todos = append(todos, &Todo{
 			Text: fmt.Sprintf("The apps with volume %s stay down. To go on with its newest remaining copy, "+

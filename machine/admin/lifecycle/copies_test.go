@@ -75,13 +75,13 @@ func TestRecoveryNeverTrustsTheRemainingCopy(t *testing.T) {
 	wantInOrder(t, plan.text(), "loses perhaps the newest writes to volume shop/pages", "!Restore", "!all confirmed")
 
 	v.Holders = v.Holders[1:]
-	if todos := c.StrandedVolumes(); len(todos) > 0 {
+	if todos := c.Takeovers(); len(todos) > 0 {
 		t.Errorf("a volume whose confirmer takes over needs %v", todos[0])
 	}
 	for _, confirmers := range [][]string{nil, {"a", "c"}} {
 		v.Confirmers = confirmers
 		const want = "waypoint volume move pages -accept-loss -project=shop -workspace=default"
-		if todos := c.StrandedVolumes(); len(todos) != 1 || !slices.Contains(todos[0].Commands, want) {
+		if todos := c.Takeovers(); len(todos) != 1 || !slices.Contains(todos[0].Commands, want) {
 			t.Errorf("with the confirmers %v, the user is to do %v", confirmers, todos)
 		}
 	}

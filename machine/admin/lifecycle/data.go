@@ -37,6 +37,8 @@ type Loss struct {
 	Avoid string `json:"avoid,omitempty"`
 	// Todo is set if something stays down until the user acts.
 	Todo *Todo `json:"todo,omitempty"`
+
+	dataID string // of the volume or the database that a recovery brings back if the user accepts this loss
 }
 
 // Todo is what a user must do to make something serve again.
@@ -65,6 +67,8 @@ type departure struct {
 	// removed means that an earlier run has removed the machines. If a new machine has one of their names by now,
 	// only what is known to be missing counts as theirs.
 	removed bool
+	// recovers means that the command itself brings back what is down.
+	recovers bool
 	// hasSuccessor means that a new machine joins. Stale means that the cluster's state may lack its last changes.
 	hasSuccessor, stale bool
 	to                  string // This machine gets the volumes. It is empty if no machine can take them.
@@ -118,7 +122,7 @@ func (d departure) planRestore(s *Summary, move Move, target string) Move {
 		source = source + ", and from all that the journal has after that"
 		loss.Text = fmt.Sprintf("the writes to %s that have not reached the bucket", name)
 	}
-	if move.Volume.GetVolume().GetHasCopies() { // It comes back with a new ID, which no deployment mounts.
+	if move.Volume.GetVolume().GetHasCopies() && !d.recovers { // It comes back with a new ID, which no deployment mounts.
 		loss.Todo = &Todo{
 			Text:     fmt.Sprintf("The apps with %s stay down until you deploy them again, in the project's directory:", name),
 			Commands: []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()},
@@ -172,7 +176,7 @@ func (d departure) planDatabases(s *Summary) (repairs []*databasepb.Status) {
 		affected := len(staying) < len(status.GetMembers())
 		switch {
 		case !affected || status.GetDatabase().GetState() == databasepb.State_STATE_DESTROYING:
-		case d.movesWhole(status):
+		case d.movesWhole(status), d.recovers && len(staying) == 0 && status.GetDatabase().IsFormer():
 		case len(staying) == 0:
 			s.Losses = append(s.Losses, d.lostDatabase(status))
 		default:
@@ -232,6 +236,10 @@ func (d departure) lostDatabase(status *databasepb.Status) Loss {
 	if db.GetSpec().Location() != "" && db.GetBackups().GetStatus().GetBackedUpAt() != nil {
 		loss.Text = fmt.Sprintf("the writes to %s that its backups in %s lack", name, db.GetSpec().Location())
 		loss.Todo = RestoreDatabase(db, fmt.Sprintf("The %s has no member left.", name))
+		if d.recovers {
+			loss.Todo = nil
+			loss.dataID = db.GetId()
+		}
 	}
 	if d.alive {
 		loss.Avoid = `remove "members = 1" from its block, and run "waypoint up" while three machines are up`
@@ -255,7 +263,7 @@ func RestoreDatabase(db *databasepb.Database, why string) *Todo {
 	return &Todo{
 		Text: why + " To restore its backups and put them in its place, run:",
 		Commands: []string{
-			fmt.Sprintf("waypoint database restore %s -as=%s -remote %s", name, restored, scope),
+			fmt.Sprintf("waypoint restore -newest -as=%s -remote %s %s", restored, scope, name),
 			fmt.Sprintf("waypoint database replace %s -with=%s -remote %s", name, restored, scope),
 		},
 	}

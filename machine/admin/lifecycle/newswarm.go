@@ -10,27 +10,11 @@ import (
 	"waypoint/errs"
 )
 
-// Redeployments returns what brings the apps and their databases into a new swarm after machines were lost.
-func (c *Cluster) Redeployments() []*Todo {
-	var todos []*Todo
-	for _, ref := range c.deployedWorkspaces() {
-		commands := []string{"waypoint up -remote -force -workspace=" + ref.GetWorkspace()}
-		for _, status := range c.Databases {
-			db := status.GetDatabase()
-			if scopeFlags(db.GetApp()) == scopeFlags(ref) {
-				commands = append(commands, fmt.Sprintf("waypoint database repair %s %s", db.Name(), scopeFlags(ref)))
-			}
-		}
-		todos = append(todos, deployAgain(ref, commands...))
-	}
-	return todos
-}
-
 // Restarts returns what brings the apps and their databases into a new swarm of the same machines. The apps must still
 // run, because only the old swarm knows on which machine an app has its directories.
 func (c *Cluster) Restarts() ([]*Todo, error) {
 	var todos []*Todo
-	for _, ref := range c.deployedWorkspaces() {
+	for _, ref := range c.DeployedWorkspaces() {
 		command := "waypoint up -remote -workspace=" + ref.GetWorkspace()
 		hosts, err := c.hostsWithDirectories(ref)
 		switch {
@@ -48,6 +32,15 @@ func (c *Cluster) Restarts() ([]*Todo, error) {
 	return todos, nil
 }
 
+// DeployFromFiles returns the advice for a workspace whose recorded versions have failed to start.
+func DeployFromFiles(ref *apppb.Ref, cause error) *Todo {
+	return &Todo{
+		Text: fmt.Sprintf("Project %s has not started from its recorded versions: %v. Repeat the recovery, or run this in "+
+			"the project's directory, with the version that is in production:", ref.GetProject(), cause),
+		Commands: []string{"waypoint up -remote -force " + scopeFlags(ref)},
+	}
+}
+
 func deployAgain(ref *apppb.Ref, commands ...string) *Todo {
 	return &Todo{
 		Text: fmt.Sprintf("To start project %s in the new swarm, run this in its directory, "+
@@ -56,8 +49,8 @@ func deployAgain(ref *apppb.Ref, commands ...string) *Todo {
 	}
 }
 
-// deployedWorkspaces returns an app or a database of each workspace that has any in the swarm.
-func (c *Cluster) deployedWorkspaces() []*apppb.Ref {
+// DeployedWorkspaces returns an app or a database of each workspace that has any in the swarm.
+func (c *Cluster) DeployedWorkspaces() []*apppb.Ref {
 	var refs []*apppb.Ref
 	add := func(ref *apppb.Ref) {
 		sameWorkspace := func(other *apppb.Ref) bool { return scopeFlags(other) == scopeFlags(ref) }
@@ -66,7 +59,7 @@ func (c *Cluster) deployedWorkspaces() []*apppb.Ref {
 		}
 	}
 	for _, app := range c.Apps {
-		if isService(app.GetDeployment()) {
+		if isService(app.GetDeployment()) || isService(app.GetReleased()) {
 			add(app.GetDeployment().GetApp())
 		}
 	}

@@ -34,11 +34,26 @@ type Recovery struct {
 	Lost    []string
 	Moves   []Move
 	Repairs []*databasepb.Status
+	// Restores are the databases that come back from the bucket.
+	Restores []*databasepb.Database
+	// OnlySites is true if the servers and the swarm have been recovered before.
+	OnlySites bool
+}
+
+// NamesLossOf reports whether the plan tells the user that the volume or the database with an ID may lack writes.
+func (p *Recovery) NamesLossOf(id string) bool {
+	return slices.ContainsFunc(p.Losses, func(loss Loss) bool { return loss.dataID == id })
 }
 
 // PlanRecovery plans the recovery from what the remaining server knew last. A refusal is errs.Conflict.
 func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
-	if err := checkRecovery(c, req); err != nil {
+	isUnfinished := len(req.Begun) > 0 && len(c.Members) == 1
+	if req.Quorum && !isUnfinished && c.awaitsRecovery() {
+		p := &Recovery{Summary: newSummary(), OnlySites: true}
+		p.planSites(departure{cluster: c, hosts: c.goneHosts(), recovers: true, to: req.Remaining, now: req.Now})
+		return p, nil
+	}
+	if err := checkRecovery(c, req, isUnfinished); err != nil {
 		return nil, err
 	}
 	p := &Recovery{Summary: newSummary(), Lost: slices.Clone(req.Begun)}
@@ -62,12 +77,7 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 		p.step("Make %s the only manager of the swarm, or of a new swarm if it is a worker.", req.Remaining)
 	}
 	p.step("Remove %s from the swarm and the private network, and revoke the tokens.", lost)
-	data := departure{cluster: c, hosts: p.Lost, to: req.Remaining, stale: !req.Quorum, now: req.Now}
-	p.Moves = data.planVolumes(&p.Summary)
-	p.Repairs = data.planDatabases(&p.Summary)
-	for _, status := range p.Repairs {
-		p.planRemainingMember(status, data.staying(status))
-	}
+	p.planSites(departure{cluster: c, hosts: p.Lost, recovers: true, to: req.Remaining, stale: !req.Quorum, now: req.Now})
 	for _, name := range p.Lost {
 		p.addDirectories(c, name)
 	}
@@ -75,10 +85,29 @@ func PlanRecovery(c *Cluster, req RecoveryRequest) (*Recovery, error) {
 	return p, nil
 }
 
+// planSites adds the steps and the losses of volumes, databases and apps.
+func (p *Recovery) planSites(data departure) {
+	p.Moves = data.planVolumes(&p.Summary)
+	p.Repairs = data.planDatabases(&p.Summary)
+	for _, status := range p.Repairs {
+		p.planRemainingMember(status, data.staying(status))
+	}
+	for _, status := range data.cluster.Databases {
+		db, staying := status.GetDatabase(), data.staying(status)
+		switch {
+		case len(staying) == 0 && p.NamesLossOf(db.GetId()):
+			p.Restores = append(p.Restores, db)
+			p.step("Restore database %s from the bucket, if you accept the loss.", path(db.GetApp()))
+		case len(staying) == len(status.GetMembers()) && IsDown(status) && isInSwarm(db): // It may be of the lost swarm.
+			p.Repairs = append(p.Repairs, status)
+		}
+	}
+	p.step("Start the apps that have their data, in their recorded versions.")
+}
+
 // checkRecovery refuses a recovery while the cluster can still be repaired without a loss.
-func checkRecovery(c *Cluster, req RecoveryRequest) error {
+func checkRecovery(c *Cluster, req RecoveryRequest, isUnfinished bool) error {
 	own := c.Member(c.Machine(req.Remaining).GetMachine().GetServer())
-	isUnfinished := len(req.Begun) > 0 && len(c.Members) == 1
 	switch {
 	case own == nil:
 		return errs.New(errs.Conflict, "%s has no server of this cluster: name the machine whose server is left. "+
@@ -130,7 +159,8 @@ func (p *Recovery) planRemainingMember(status *databasepb.Status, staying []*dat
 			return
 		}
 	}
-	p.step("Let %s serve if it has all confirmed writes. If not, print the commands that bring it back.", name)
-	p.Losses = append(p.Losses, Loss{Text: fmt.Sprintf("perhaps the newest writes to %s, "+
-		"whose member on %s was not known to have all of them", name, staying[0].GetMember().GetHost())})
+	p.step("Let %s serve if it has all confirmed writes, or if you accept the loss.", name)
+	text := fmt.Sprintf("perhaps the newest writes to %s, whose member on %s was not known to have all of them",
+		name, staying[0].GetMember().GetHost())
+	p.Losses = append(p.Losses, Loss{Text: text, dataID: status.GetDatabase().GetId()})
 }

@@ -16,7 +16,7 @@ func TestRecovery(t *testing.T) {
 			"serve from a, which was its synchronous replica", "cannot be undone", "!perhaps", "!refused",
 		}},
 		"the other replica is left": {func(c *Cluster) { c.addDatabase("b", "c", "a") }, RecoveryRequest{}, []string{
-			"print the commands", "loses perhaps the newest writes to database shop/db",
+			"if you accept the loss", "loses perhaps the newest writes to database shop/db",
 		}},
 		"the backups are lost too": {func(c *Cluster) { c.addVolume("b", "c") }, RecoveryRequest{}, []string{
 			"loses all files", "!Restore",

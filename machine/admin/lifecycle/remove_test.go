@@ -119,7 +119,7 @@ func TestRemovalOfAMachineThatIsOff(t *testing.T) {
 			db.Spec = &databasepb.Spec{Store: &backuppb.Store{Bucket: "acme", Path: "db"}}
 			db.Backups = &databasepb.Backups{Status: &backuppb.Status{BackedUpAt: ago(time.Hour)}}
 		}), replace, []string{
-			"s3://acme/db", "waypoint database restore db -as=db-restored -remote -project=shop -workspace=default",
+			"s3://acme/db", "waypoint restore -newest -as=db-restored -remote -project=shop -workspace=default db",
 			"waypoint database replace db -with=db-restored", "!Repair",
 		}},
 		"its runner is not missed yet": {func(c *Cluster) { c.Member("c").Gossip = "dead" }, replace, []string{

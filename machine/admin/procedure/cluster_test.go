@@ -101,7 +101,9 @@ func (w *world) read(reply any) bool {
 			b.advanceDrain()
 		}
 	case *deploymentpb.StatusResponse:
-		reply.Apps = []*deploymentpb.AppStatus{{Deployment: &deploymentpb.Deployment{App: ref("web"), Plugin: "docker"}}}
+		d := &deploymentpb.Deployment{App: ref("web"), Plugin: "docker", Status: deploymentpb.Status_STATUS_SUCCEEDED}
+		hasLostSwarm := len(w.where(func(b *box) bool { return !b.on })) > 1
+		reply.Apps = []*deploymentpb.AppStatus{{Deployment: d, Released: d, Healthy: !hasLostSwarm || w.isRedeployed}}
 	case *databasepb.ListDatabasesResponse:
 		status := &databasepb.Status{Database: &databasepb.Database{App: ref("db")}}
 		for i, b := range w.database {
@@ -148,12 +150,14 @@ func (w *world) status(b *box) *machinepb.Status {
 
 func (w *world) volumes() []*volumepb.Volume {
 	plain := &deploymentpb.Volume{Workspace: "default", Name: "uploads", Host: w.volume.name}
+	var problem string
 	if w.missing {
+		problem = "missing"
 		plain.MissingSince = timestamppb.Now()
 	}
 	backups := &volumepb.Backups{App: ref("web"), Keepers: []*volumepb.Keeper{{Host: "a", BackedUpAt: timestamppb.Now()}}}
 	return []*volumepb.Volume{
-		{Project: "shop", Volume: plain, Backups: backups},
+		{Project: "shop", Volume: plain, Backups: backups, Problem: problem},
 		{Project: "shop", Volume: &deploymentpb.Volume{Workspace: "default", Name: "pages"}, Copies: w.copies()},
 	}
 }
@@ -189,6 +193,9 @@ func (w *world) lead(request, reply any) {
 		b.drain = &machinepb.Drain{Reason: b.drain.GetReason(), Phase: machinepb.Drain_PHASE_RESUMING}
 	case *copiespb.MoveRequest:
 		w.writer = w.box("b")
+		if request.GetAcceptLoss() {
+			w.writer = w.box("a")
+		}
 	case *clusterpb.RemoveNodeRequest:
 		w.where(func(b *box) bool { return b.id == request.GetNode() })[0].member = false
 	case *machinepb.RemoveRequest:
@@ -223,6 +230,9 @@ func (w *world) RunJob(ctx context.Context, spec *jobpb.Spec) error {
 		case jobpb.Operation_OPERATION_VOLUME_RESTORE:
 			w.forbid(w.backedUp < w.writes, "replaces files with an older backup")
 			w.volume, w.missing = target, false
+		case jobpb.Operation_OPERATION_REDEPLOY:
+			w.forbid(w.missing || !w.writer.listed, "starts an app without its files")
+			w.isRedeployed = true
 		case jobpb.Operation_OPERATION_DATABASE_REPAIR:
 			free := w.where(func(b *box) bool { return b.listed })
 			w.database = slices.Clone(free[:min(3, len(free))])

@@ -122,18 +122,19 @@ func (s *Session) restoreData(ctx context.Context, moves []lifecycle.Move, repai
 // the user can decide which data to go on with.
 func (s *Session) repair(ctx context.Context, db *databasepb.Database) error {
 	err := s.Cluster.RunJob(ctx, repairSpec(db))
-	if !errs.Is(err, errs.Conflict) {
-		return err
-	}
-	c, readErr := s.readMachines(ctx)
-	lacksPrimary := readErr == nil && slices.ContainsFunc(c.Databases, func(status *databasepb.Status) bool {
-		return status.GetDatabase().GetId() == db.GetId() && status.With(databasepb.Role_ROLE_PRIMARY) == nil
-	})
-	if !lacksPrimary {
+	if !errs.Is(err, errs.Conflict) || !s.lacksPrimary(ctx, db) {
 		return err
 	}
 	s.todos = append(s.todos, lifecycle.AfterFailedRepair(db)...)
 	return nil
+}
+
+// lacksPrimary reports false if the servers do not answer.
+func (s *Session) lacksPrimary(ctx context.Context, db *databasepb.Database) bool {
+	c, err := s.readMachines(ctx)
+	return err == nil && slices.ContainsFunc(c.Databases, func(status *databasepb.Status) bool {
+		return status.GetDatabase().GetId() == db.GetId() && status.With(databasepb.Role_ROLE_PRIMARY) == nil
+	})
 }
 
 func repairSpec(db *databasepb.Database) *jobpb.Spec {

@@ -93,18 +93,20 @@ func TestReplacementGoesOnAfterAnyFailure(t *testing.T) {
 }
 
 func TestRecoveryGoesOnAfterAnyFailure(t *testing.T) {
-	run := func(ctx context.Context, s *Session, _ *world) (*Result, error) { return Recover(ctx, s, "a") }
-	add := func(name, lastManager string, want ...string) {
+	add := func(name, lastManager string, o RecoverOptions, want ...string) {
+		o.Destination = "a"
+		o.Again = "the command with -accept-loss"
+		run := func(ctx context.Context, s *Session, _ *world) (*Result, error) { return Recover(ctx, s, o) }
 		arrange := func(w *world) {
 			w.switchOff("b", "c")
 			w.box("a").role = worker
 			w.box(lastManager).role = manager
 		}
-		want = append(want, "machines [a0 d3]", "servers [a0]", "swarm [a0 d3]", "volume [a0]", "context [a:9701]",
-			"todo [waypoint volume move pages -accept-loss")
-		t.Run(name, scenario{arrange, run, "^Give up b, c, and", want}.check)
+		want = append(want, "machines [a0 d3]", "servers [a0]", "swarm [a0 d3]", "volume [a0]", "database [a0 d3]", "context [a:9701]")
+		t.Run(name, scenario{arrange, run, "^Give up b, c, and|^Bring these sites back", want}.check)
 	}
-	add("it manages the swarm", "a", "managers [a0]", "database [a0 d3]")
-	add("a worker manages the swarm", "d", "managers [d3]", "database [a0 d3]")
-	add("no manager is left", "b", "managers [a0]", "todo [waypoint up -remote -force")
+	add("it manages the swarm", "a", RecoverOptions{},
+		"managers [a0]", "writer [c2]", "redeployed false", "todo [the command with -accept-loss]")
+	add("a worker manages the swarm", "d", RecoverOptions{IsAsked: true}, "managers [d3]", "writer [a0]", "redeployed true")
+	add("no manager is left", "b", RecoverOptions{AcceptLoss: true}, "managers [a0]", "writer [a0]", "redeployed true")
 }

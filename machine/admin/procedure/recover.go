@@ -37,14 +37,22 @@ type recovery struct {
 	request lifecycle.RecoveryRequest
 	host    *setup.Host
 	workers map[string]*setup.Host // These machines are left too.
-	// newSwarm is true if no manager of the old swarm is left.
-	newSwarm bool
 }
 
-// Recover gives up the lost machines, and goes on with the server at an ssh destination.
-func Recover(ctx context.Context, s *Session, destination string) (*Result, error) {
+// RecoverOptions are the choices of "waypoint machine recover".
+type RecoverOptions struct {
+	Destination string // of the remaining machine, for ssh
+	// AcceptLoss lets all data go on that may lack writes. IsAsked lets that data go on whose loss the plan has named,
+	// because a person answers its question.
+	AcceptLoss, IsAsked bool
+	// Again is the command line that repeats the recovery with AcceptLoss.
+	Again string
+}
+
+// Recover gives up the lost machines, and brings the cluster and its sites back on the remaining ones.
+func Recover(ctx context.Context, s *Session, o RecoverOptions) (*Result, error) {
 	r := &recovery{Session: s}
-	if err := r.connectRemaining(ctx, destination); err != nil {
+	if err := r.connectRemaining(ctx, o.Destination); err != nil {
 		return nil, err
 	}
 	c, err := r.look(ctx)
@@ -57,11 +65,28 @@ func Recover(ctx context.Context, s *Session, destination string) (*Result, erro
 	}
 	name := r.request.Remaining
 	question := fmt.Sprintf("Give up %s, and go on with %s?", strings.Join(plan.Lost, ", "), name)
+	if plan.OnlySites {
+		question = "Bring these sites back?"
+	}
 	if err := r.Confirm(ctx, plan.Summary, question); err != nil {
 		return nil, err
 	}
-	if err := r.carryOut(ctx, c, plan.Lost); err != nil {
+	present := plan
+	if !plan.OnlySites {
+		if c, present, err = r.recoverMachines(ctx, c, plan.Lost); err != nil {
+			return nil, unfinished(err)
+		}
+	}
+	sites := &siteRecovery{Session: s, accepts: func(id string) bool { return o.AcceptLoss || (o.IsAsked && plan.NamesLossOf(id)) }}
+	if err := sites.run(ctx, c, present); err != nil {
 		return nil, unfinished(err)
+	}
+	if len(sites.waiting) > 0 {
+		r.todos = append(r.todos, &lifecycle.Todo{
+			Text: fmt.Sprintf("This data may lack confirmed writes, so its sites stay down: %s. To go on with it, run:",
+				strings.Join(sites.waiting, ", ")),
+			Commands: []string{o.Again},
+		})
 	}
 	// The files may be gone although this step fails. A repeated command then refuses, and would never print the result.
 	if _, err := r.host.Run(ctx, "remove-files.sh", newSwarmFile, recoveryFile); err != nil {
@@ -69,6 +94,9 @@ func Recover(ctx context.Context, s *Session, destination string) (*Result, erro
 			Text:     fmt.Sprintf("%s: mark the recovery as finished: %v. On that machine, run as root:", name, err),
 			Commands: []string{"rm -f " + newSwarmFile + " " + recoveryFile},
 		})
+	}
+	if len(c.Members) > 1 {
+		return r.result(plan.Summary, "The recovery has ended."), nil
 	}
 	return r.result(plan.Summary, fmt.Sprintf(`The cluster is recovered, and stops if %s fails. Add two machines with `+
 		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name)), nil
@@ -172,8 +200,24 @@ func (r *recovery) awaitRunners(ctx context.Context) error {
 	return err
 }
 
-// carryOut repairs the servers, the swarm and the data, each of which needs the one before it.
-func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
+// recoverMachines returns the recovered cluster and its plan. The server may know more than it has shown without a quorum.
+func (r *recovery) recoverMachines(
+	ctx context.Context, c *lifecycle.Cluster, lost []string,
+) (*lifecycle.Cluster, *lifecycle.Recovery, error) {
+	if err := r.giveUp(ctx, c, lost); err != nil {
+		return nil, nil, err
+	}
+	c, err := r.readAll(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	request := lifecycle.RecoveryRequest{Remaining: r.request.Remaining, Quorum: true, Begun: lost, Now: r.Now()}
+	plan, err := lifecycle.PlanRecovery(c, request)
+	return c, plan, err
+}
+
+// giveUp repairs the servers and then the swarm, and removes the lost machines.
+func (r *recovery) giveUp(ctx context.Context, c *lifecycle.Cluster, lost []string) error {
 	if err := r.dropAddresses(c, lost); err != nil {
 		return err
 	}
@@ -197,31 +241,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 			return err
 		}
 	}
-	if err := r.awaitRunners(ctx); err != nil {
-		return err
-	}
-	// The server may know of newer backups than it has shown without a quorum.
-	c, err := r.readAll(ctx)
-	if err != nil {
-		return err
-	}
-	plan, err := lifecycle.PlanRecovery(c, lifecycle.RecoveryRequest{
-		Remaining: r.request.Remaining, Quorum: true, Begun: lost, Now: r.Now(),
-	})
-	if err != nil {
-		return err
-	}
-	stranded := c.StrandedVolumes()
-	r.todos = append(r.todos, stranded...)
-	if r.newSwarm {
-		// The volumes come back first, and the new swarm has no apps until the deployments that follow.
-		for _, todo := range stranded {
-			todo.Commands[0] += " -no-apps"
-		}
-		r.todos = append(r.todos, c.Redeployments()...)
-		plan.Repairs = nil // Only a deployment moves a database into another swarm.
-	}
-	return r.restoreData(ctx, plan.Moves, plan.Repairs)
+	return r.awaitRunners(ctx)
 }
 
 func (r *recovery) recoverServer(ctx context.Context, lost []string) error {

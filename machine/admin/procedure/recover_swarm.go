@@ -40,11 +40,9 @@ func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost 
 	if _, err := r.awaitManager(ctx, lost...); err != nil {
 		return err
 	}
-	answer, err := r.host.Run(ctx, "finish-new-swarm.sh", newSwarmFile, setup.NewSwarmSetting)
-	if err != nil {
+	if _, err := r.host.Run(ctx, "finish-new-swarm.sh", newSwarmFile, setup.NewSwarmSetting); err != nil {
 		return fmt.Errorf("%s: restart the runner: %w", remaining, err)
 	}
-	r.newSwarm = answer == "new"
 	return nil
 }
 

@@ -113,7 +113,7 @@ func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error
 		return unfinished(err)
 	}
 	r.keepOneManager(ctx, c)
-	r.todos = append(r.todos, c.StrandedVolumes()...)
+	r.todos = append(r.todos, c.Takeovers()...)
 	return nil
 }
 

@@ -90,8 +90,6 @@ func (s *shell) print(script string, args []string) (output string) {
 		output = "{}"
 	case "recover-swarm.sh":
 		add(b.role != manager, "worker")
-	case "finish-new-swarm.sh":
-		add(b.files[args[0]] != "", "new")
 	}
 	return output
 }

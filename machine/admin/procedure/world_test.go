@@ -64,6 +64,7 @@ type world struct {
 	writes, backedUp int
 	writer           *box   // of the volume with copies
 	database         []*box // its members
+	isRedeployed     bool
 
 	steps     []string
 	counts    map[string]int
@@ -200,7 +201,7 @@ func (w *world) describe(result *Result) string {
 	list("volume", func(b *box) bool { return b == w.volume })
 	list("writer", func(b *box) bool { return b == w.writer })
 	list("database", func(b *box) bool { return slices.Contains(w.database, b) })
-	fmt.Fprintln(&text, "context", w.saved, "remembered", w.remembered(), "by hand", w.byHand)
+	fmt.Fprintln(&text, "context", w.saved, "remembered", w.remembered(), "by hand", w.byHand, "redeployed", w.isRedeployed)
 	for _, todo := range result.Todos {
 		fmt.Fprintln(&text, "todo", todo.Commands)
 	}

@@ -40,8 +40,10 @@ func (s *Setup) startRunners(ctx context.Context) (err error) {
 	}
 	rest := s.Plan.Machines
 	// The first runner decides which swarm the cluster has, so a manager of an existing swarm goes first.
+	// Otherwise the first machine does, because the only vote of two servers follows the manager.
 	manages := func(m *Machine) bool { return m.facts.docker.info.Swarm.ControlAvailable }
-	if first := find(rest, manages); first != nil && s.Plan.swarm && !s.survey.cluster.hasSwarm() {
+	first := cmp.Or(find(rest, manages), cmp.Or(rest...))
+	if first != nil && s.Plan.swarm && !s.survey.cluster.hasSwarm() {
 		rest = filter(rest, func(m *Machine) bool { return m != first })
 		if err := onEach([]*Machine{first}, func(m *Machine) error { return s.startRunner(ctx, m) }); err != nil {
 			return err
