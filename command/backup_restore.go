@@ -8,15 +8,11 @@ import (
 	"strings"
 
 	"github.com/posener/complete"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
-	"waypoint/api/journalpb"
-	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
@@ -111,17 +107,10 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 		plain := &restoreRun{request: request, approval: r.approval, opts: r.opts}
 		return plain.run(ctx, env, cc, &cli.Selection{Project: into.Project, Workspace: from})
 	}
-	c, err := r.choose(saved.GetCheckpoints(), from, present.GetRestore())
+	source := &cli.Selection{Project: into.Project, Workspace: from}
+	c, point, err := backupChoice{r, source, saved.GetCheckpoints(), present.GetRestore()}.find(ctx, env, cc)
 	if err != nil {
 		return err
-	}
-	var point *journalpb.Point
-	resumes := r.until == nil && present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() != ""
-	if c != nil && r.id == "" && !resumes {
-		c, point, err = r.askPlanner(ctx, env, cc, saved.GetCheckpoints(), c)
-		if err != nil {
-			return err
-		}
 	}
 	work := &jobpb.CheckpointWork{
 		Id: c.GetId(), Point: point, Newest: r.newest, StartEmpty: r.startEmpty, AllowMissingApps: r.allowMissingApps,
@@ -134,7 +123,7 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 		showBackup(env, c)
 		r.showLater(env, c, history, present)
 	}
-	if r.as != "" && len(c.GetApps()) > 0 {
+	if r.as != "" && len(c.GetApps()) > 0 && !present.GetFork().GetOffline() {
 		fmt.Fprintln(env.Stderr, `The apps of the copy can reach the outside. "waypoint restore -as" makes a copy that is offline.`)
 	}
 	if work.Replace {
@@ -156,39 +145,10 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	if err := showRestored(ctx, env, cc, into, c); err != nil || !work.GetKeepsPresent() {
 		return err
 	}
-	if b := backupOfJobs(ctx, env, cc, into, backuppb.Reason_REASON_RESTORE, opts.jobID); b != nil && b.GetObstacle() == "" {
-		return output.Linef("To undo this, run: %s", restoreCall(into, b.GetId(), ""))(env.Stdout)
+	if undo := undoOfJobs(ctx, env, cc, into, opts.jobID); undo != "" {
+		return output.Linef("To undo this, run: %s", undo)(env.Stdout)
 	}
 	return nil
-}
-
-// askPlanner returns the saved checkpoint that the cluster chooses, with the time of its point if it has one. Servers
-// before release 0.6 cannot choose for this command, so the fallback counts with them.
-func (r *backupRestore) askPlanner(
-	ctx context.Context, env *cli.Env, cc cli.Conn, saved []*checkpointpb.Checkpoint, fallback *checkpointpb.Checkpoint,
-) (*checkpointpb.Checkpoint, *journalpb.Point, error) {
-	sel := &cli.Selection{Project: fallback.GetProject(), Workspace: fallback.GetWorkspace()}
-	plan, err := planRestore(ctx, env, cc, sel, &historypb.PlanRequest{At: r.until, As: r.as, InBucket: true})
-	if err != nil && !errs.Is(err, errs.Unimplemented) {
-		return nil, nil, err
-	}
-	if plan.GetJournalError() != "" && plan.GetInBucket() {
-		return nil, nil, errs.New(errs.Conflict, "%s; for the last backup without the journal, name its ID, %s",
-			plan.GetJournalError(), fallback.GetId())
-	}
-	i := slices.IndexFunc(saved, func(c *checkpointpb.Checkpoint) bool { return c.GetId() == plan.CheckpointID() })
-	if !plan.GetInBucket() || i < 0 || !saved[i].IsWhole() {
-		return fallback, nil, nil
-	}
-	if plan.GetJournalLimit() != "" {
-		fmt.Fprintf(env.Stderr, "Later writes may be missing: %s.\n", output.Escape(plan.GetJournalLimit()))
-	}
-	c := proto.CloneOf(saved[i])
-	if point := plan.GetPoint(); point != nil {
-		c.TakenAt, c.Inexact = point.GetTakenAt(), point.GetInexact()
-		fmt.Fprintln(env.Stderr, "The workspace is gone, so it also gets the changes that the journal has after its backup.")
-	}
-	return c, plan.GetPoint(), nil
 }
 
 // showLater says which newer data the restore of a backup leaves out, and how to get it.
@@ -213,48 +173,6 @@ func (r *backupRestore) showLater(
 		fmt.Fprintf(env.Stderr, "The machines have a nearer backup, of %s: \"waypoint restore -at\" takes that.\n",
 			prepare.LocalTime(history[at].GetTakenAt().AsTime(), env.Now()))
 	}
-}
-
-// choose returns the backup to restore from a list that has the oldest first. It returns nil if the user only gives up
-// data that has no backup. Earlier is the last restore of the target, or nil.
-func (r *backupRestore) choose(
-	saved []*checkpointpb.Checkpoint, workspace string, earlier *projectpb.Restore,
-) (*checkpointpb.Checkpoint, error) {
-	if r.startEmpty && r.id == "" && r.until == nil && r.as == "" && earlier.ServesWithLosses() {
-		return nil, nil
-	}
-	id := r.id
-	if id == "" && r.until == nil && earlier.IsUnfinished() {
-		id = earlier.GetCheckpointId()
-	}
-	var withoutApps *checkpointpb.Checkpoint // Such backups are taken while a project is destroyed step by step.
-	for _, c := range slices.Backward(saved) {
-		isTooNew := r.until != nil && c.GetTakenAt().AsTime().After(r.until.AsTime())
-		switch {
-		case strings.EqualFold(c.GetId(), id), id != "" && strings.EqualFold(c.GetOriginal().GetId(), id):
-			return c, nil
-		case id != "" || isTooNew || !c.IsWhole():
-		case len(c.GetApps()) > 0:
-			return c, nil
-		default:
-			withoutApps = cmp.Or(withoutApps, c)
-		}
-	}
-	switch {
-	case withoutApps != nil:
-		return withoutApps, nil
-	case id == "" && slices.ContainsFunc(saved, (*checkpointpb.Checkpoint).GetPartial):
-		return nil, errs.New(errs.NotFound, "workspace %s has no such backup with all of its data: "+
-			`name a partial one by its ID from "waypoint backup list"`, workspace)
-	case len(saved) > 0 || id != "":
-		return nil, errs.New(errs.NotFound, `workspace %s has no such backup: see "waypoint backup list"`, workspace)
-	case !earlier.IsUnfinished():
-		return nil, errs.New(errs.NotFound, `workspace %s has no backups: see "waypoint backup status"`, workspace)
-	case !r.startEmpty:
-		return nil, errs.New(errs.NotFound, "workspace %s has no backups: to deploy it without its data, "+
-			`add -start-empty, and then run "waypoint up"`, workspace)
-	}
-	return nil, nil
 }
 
 // showBackup says what a backup brings back, and what it does not.

@@ -1,15 +1,27 @@
 package command
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/projectpb"
+	"waypoint/command/cli"
+	"waypoint/errs"
 )
 
-func TestRestoreChoosesItsBackup(t *testing.T) {
+// oldServers have no planner of restores.
+type oldServers struct{ cli.Conn }
+
+func (oldServers) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return errs.New(errs.Unimplemented, "unknown service")
+}
+
+func TestRestoreChoosesItsBackupForOldServers(t *testing.T) {
 	at := func(second int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: second} }
 	apps := []*checkpointpb.App{{Name: "web"}}
 	saved := []*checkpointpb.Checkpoint{
@@ -39,7 +51,8 @@ func TestRestoreChoosesItsBackup(t *testing.T) {
 		"none":                         {earlier: waiting, want: "error"},
 		"none, on the user's word":     {run: backupRestore{startEmpty: true}, earlier: waiting},
 	} {
-		c, err := tt.run.choose(tt.saved, "default", tt.earlier)
+		choice := backupChoice{backupRestore: &tt.run, source: &cli.Selection{}, saved: tt.saved, earlier: tt.earlier}
+		c, _, err := choice.find(t.Context(), &cli.Env{Now: time.Now}, oldServers{})
 		got := c.GetId()
 		if err != nil {
 			got = "error"

@@ -27,9 +27,9 @@ func backupStatusCommand() *cli.Command {
 	list := &listFlags{scope: backupScopeFlags(f), conn: cli.ReadFlags(f)}
 	return &cli.Command{
 		Synopsis: "Show what would come back after the loss of all machines",
-		Help: filterHelp + ` RESTORABLE TO is the age of the data that the cluster's bucket restores from its last backup
-and its journal. PROVEN is that of the last test which has restored the whole workspace. Forks and previews have no
-backups.
+		Help: filterHelp + ` RESTORABLE TO is the age of the oldest part that the cluster's bucket restores from its last
+backup and its journal. PROVEN is that of the last test which has restored the whole workspace. Forks and previews have
+no backups.
 
 The exit code is 1 if there is no bucket, if a workspace cannot be restored yet, or if backups need attention.`,
 		Examples: `waypoint backup status

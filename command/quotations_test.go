@@ -76,6 +76,33 @@ func TestQuotedCommandsAndTopicsExist(t *testing.T) {
 	}
 }
 
+// Only a superseded command's own help may name it, and the texts for clusters that lack its successor.
+func TestNoAdviceNamesASupersededCommand(t *testing.T) {
+	forOldClusters := map[string]int{"client/prepare/history.go": 3, "fsm/bucket.go": 1, "fsm/state/condition.go": 1}
+	q := quotations{table: commands()}
+	found := map[string][]string{}
+	for file, texts := range textsForUsers(t) {
+		for _, text := range texts {
+			if !strings.Contains(text, "waypoint") || file == "CHANGELOG.md" || strings.HasPrefix(file, "database/legacy/") {
+				continue
+			}
+			for _, line := range q.find(text) {
+				if entry, _ := q.entryOf(line); entry.Superseded && text != entry.New().Examples {
+					found[file] = append(found[file], line)
+				}
+			}
+		}
+	}
+	for file, lines := range found {
+		if len(lines) != forOldClusters[file] {
+			t.Errorf("%s names superseded commands: %q", file, lines)
+		}
+	}
+	if len(found) < len(forOldClusters) {
+		t.Errorf("the test does not find the known cases, but only %q", found)
+	}
+}
+
 func TestQuotedMistakesAreFound(t *testing.T) {
 	q := quotations{w: newTestEnv(t), table: commands()}
 	for _, text := range []string{
@@ -166,18 +193,22 @@ func (q quotations) find(text string) (lines []string) {
 	return lines
 }
 
-func (q quotations) check(line string) error {
+// entryOf returns the command with which a line begins, if any, and the rest of the line.
+func (q quotations) entryOf(line string) (entry cli.Entry, args []string) {
 	words := strings.Fields(line)
-	var entry cli.Entry
-	var args []string
 	for i := range min(len(words), 3) {
 		if e, ok := q.table.Find(strings.Join(words[:i+1], " ")); ok {
 			entry = e
 			args = words[i+1:]
 		}
 	}
+	return entry, args
+}
+
+func (q quotations) check(line string) error {
+	entry, args := q.entryOf(line)
 	if entry.New == nil {
-		return fmt.Errorf("there is no command %q", words[0])
+		return fmt.Errorf("there is no command %q", strings.Fields(line)[0])
 	}
 	c := entry.New()
 	takesNoArgs := c.Args == "" || c.Args == cli.GroupArgs

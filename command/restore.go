@@ -13,11 +13,10 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/historypb"
 	"waypoint/api/projectpb"
-	"waypoint/client"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
-	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
 
@@ -46,6 +45,11 @@ func restoreCommand() *cli.Command {
 	f.Bool(&request.Online, "online", "with -as, for a whole workspace: let the apps of the copy reach the outside")
 	f.Bool(&request.Delete, "delete", "for a path: also delete the files there that the backup lacks")
 	f.Bool(&request.Force, "force", "go on although the present state cannot be saved, or a restored app does not start")
+	f.String(&request.Host, "host", "", f.FromCluster(agentHostNames), "for a plain or a lost volume: bring it back on this `host`")
+	f.String(&request.Image, "image", "", complete.PredictAnything,
+		"with -as, for a database: the base `image` of the copy, which gets all saved changes unless you name a time")
+	f.String(&request.From, "from", "", complete.PredictAnything,
+		"with -as, for a database: use the backups at this `location` in its store, such as s3://acme/shop/default/db-01JC...")
 	wholeWorkspaceFlags(f, &request.Newest, &request.StartEmpty, &request.AllowMissingApps)
 	r := &restoreRun{request: request, approval: cli.ApprovalFlag(f), opts: newDatabaseJobFlags(f)}
 	return &cli.Command{
@@ -57,6 +61,8 @@ func restoreCommand() *cli.Command {
 			waypoint restore -at=10:30 db
 			waypoint restore -at=10:30 uploads:/2026/photo.jpg
 			waypoint restore -at=10:30 -as=before
+			waypoint restore -newest -as=db2 db
+			waypoint restore -host=n2 uploads
 			waypoint restore 01JN3Q8Z5T2W7C9XKD4M6RBVEA uploads`,
 		Flags:    f,
 		Signals:  true,
@@ -84,9 +90,8 @@ func wholeWorkspaceFlags(f *cli.Flags, newest, startEmpty, allowMissingApps *boo
 // parseRestore puts the arguments and -at into the request.
 func parseRestore(f *cli.Flags, env *cli.Env, args []string, at string, request *historypb.PlanRequest) error {
 	// An empty value, as from an unset variable in a script, must not replace a whole site by its newest backup.
-	values := map[string]string{"at": at, "before": request.GetBefore(), "as": request.GetAs()}
-	for _, name := range []string{"at", "before", "as"} {
-		if f.IsSet(name) && values[name] == "" {
+	for _, name := range []string{"at", "before", "as", "host", "from"} {
+		if f.IsSet(name) && f.FlagSet.Lookup(name).Value.String() == "" {
 			return cli.Usagef("-%s cannot be empty", name)
 		}
 	}
@@ -161,12 +166,7 @@ func planRestore(
 	request.Project, request.Workspace = sel.Project, sel.Workspace
 	zone, offset := env.Now().Zone()
 	request.ZoneName, request.ZoneOffset = zone, int32(offset)
-	plan, err := historypb.NewHistoryServiceClient(cc).PlanRestore(ctx, request, client.Waits(backup.SearchLimit))
-	if errs.Is(err, errs.Unimplemented) {
-		return nil, errs.New(errs.Unimplemented, `this needs release 0.5 on all servers: until then, use `+
-			`"waypoint backup restore", "waypoint volume restore" or "waypoint database restore"`)
-	}
-	return plan, err
+	return prepare.PlanRestore(ctx, cc, request)
 }
 
 // provideProject creates a project that was destroyed, so that it can have jobs.

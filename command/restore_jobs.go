@@ -30,7 +30,6 @@ type restoreJobs struct {
 	target string // as the user has named it
 
 	submitted []string // the IDs of the plan's first jobs
-	wasBroken bool     // an app was down before the restore, so only force can return to that state
 }
 
 // submitAll queues all jobs at once, so that the cluster runs one after the other.
@@ -49,13 +48,6 @@ func (r *restoreJobs) submitAll(ctx context.Context) error {
 
 // runAll follows one job after the other, and says how to undo the result.
 func (r *restoreJobs) runAll(ctx context.Context) error {
-	if r.target == "" && r.plan.GetQuestion() != "" {
-		request := &deploymentpb.StatusRequest{App: r.sel.Ref()}
-		status, _ := deploymentpb.NewDeploymentServiceClient(r.cc).Status(ctx, request) // Only the advice depends on it.
-		r.wasBroken = slices.ContainsFunc(status.GetApps(), func(app *deploymentpb.AppStatus) bool {
-			return app.GetReleased() != nil && app.GetReleased().GetId() == app.GetDeployment().GetId() && !app.GetHealthy()
-		})
-	}
 	for _, spec := range r.plan.GetJobs() {
 		if err := r.runOne(ctx, spec); err != nil {
 			return r.explain(ctx, spec, err)
@@ -127,14 +119,23 @@ func (r *restoreJobs) findUndo(ctx context.Context) string {
 		}
 		return restoreCall(r.sel, "-at="+reply.GetJob().GetAssignedAt().AsTime().Format(time.RFC3339), r.target)
 	}
-	b := backupOfJobs(ctx, r.env, r.cc, r.sel, backuppb.Reason_REASON_RESTORE, r.submitted...)
-	if b == nil {
+	return undoOfJobs(ctx, r.env, r.cc, r.sel, r.submitted...)
+}
+
+// undoOfJobs returns the command that undoes the restore which some jobs have made, or "".
+func undoOfJobs(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, jobIDs ...string) string {
+	backups, err := listHistory(ctx, cc, sel.Project, sel.Workspace)
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "Warning: %v\n", err)
+	}
+	switch undo := prepare.UndoOfJobs(backups, jobIDs...); {
+	case undo == nil:
 		return ""
+	case undo.GetForce():
+		return restoreCall(sel, "-force "+undo.GetId(), undo.GetTarget())
+	default:
+		return restoreCall(sel, undo.GetId(), undo.GetTarget())
 	}
-	if r.wasBroken {
-		return restoreCall(r.sel, "-force "+b.GetId(), r.target)
-	}
-	return restoreCall(r.sel, b.GetId(), r.target)
 }
 
 // backupOfJobs returns the first backup that one of these jobs has made for a reason, or nil.
@@ -161,18 +162,9 @@ func restoreCall(sel *cli.Selection, backup, target string) string {
 	}
 	command += " " + backup
 	if target != "" {
-		command += " " + shellWord(target)
+		command += " " + output.ShellWord(target)
 	}
 	return command
-}
-
-// shellWord quotes a text for a shell, unless that is not needed.
-func shellWord(text string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,:/@%+="
-	if strings.Trim(text, plain) == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // asideFlags returns flags and an environment for a job whose output is not the command's result. That output goes to

@@ -1,11 +1,15 @@
 package command
 
 import (
+	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/posener/complete"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/historypb"
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
 )
@@ -36,4 +40,35 @@ func parseBackupTime(text string, now time.Time) (*timestamppb.Timestamp, error)
 		return nil, cli.Usagef("-at: %v", err)
 	}
 	return t, nil
+}
+
+// timeOnBranch returns the time whose last backup a command reads for a request. That is earlier than the request's time
+// if a restore has discarded the backups in between.
+func timeOnBranch(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, request *historypb.PlanRequest,
+) (*timestamppb.Timestamp, error) {
+	at := request.GetAt()
+	if at == nil {
+		return nil, nil
+	}
+	backups, _ := listHistory(ctx, cc, sel.Project, sel.Workspace) // The job explains what is wrong, and old servers have no list.
+	last := slices.IndexFunc(backups, func(b *historypb.Backup) bool {
+		return b.GetRestoredTo() != nil && len(b.GetVolumes()) > 0 && b.GetTakenAt().GetSeconds() < at.GetSeconds()
+	})
+	if last < 0 {
+		return at, nil
+	}
+	plan, err := planRestore(ctx, env, cc, sel, request)
+	if err != nil || plan.GetAt() == nil || plan.GetAt().AsTime().After(backups[last].GetTakenAt().AsTime()) {
+		return at, err
+	}
+	fmt.Fprintf(env.Stderr, "A restore has discarded later backups, so the files are those of %s.\n",
+		plan.GetAt().AsTime().In(env.Now().Location()).Format(restoreTimeLayout))
+	at = plan.GetAt()
+	for _, v := range plan.GetBackup().GetVolumes() { // Snapshots are recorded just after the instant of their backup.
+		if v.GetReadAt().AsTime().After(at.AsTime()) {
+			at = v.GetReadAt()
+		}
+	}
+	return at, nil
 }

@@ -24,7 +24,7 @@ func runnerRemoveCommand() *cli.Command {
 		Args:     "HOST",
 		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker
 engine manages the swarm removes it, whether it was a manager or a worker, and names the volumes and database
-members that are lost with it. Get its volumes back with "waypoint volume restore -host=HOST", or give them up
+members that are lost with it. Get its volumes back with "waypoint restore -host=HOST VOLUME", or give them up
 with "waypoint up -volumes-here".
 
 A machine that was removed and comes back after all needs "docker swarm leave --force". Its runner then joins

@@ -164,7 +164,7 @@ func appCommands() cli.Table {
 		{Name: "volume ls", New: volumeLsCommand},
 		{Name: "volume cp", New: volumeCpCommand},
 		{Name: "volume move", New: volumeMoveCommand},
-		{Name: "volume snapshots", New: volumeSnapshotsCommand, Superseded: true},
+		{Name: "volume snapshots", New: volumeSnapshotsCommand},
 		{Name: "volume delete-snapshot", New: volumeDeleteSnapshotCommand},
 		{Name: "volume create", New: volumeCreateCommand},
 		{Name: "volume backup", New: volumeBackupCommand},

@@ -208,7 +208,7 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 	}
 
 	w.Cluster.Answer(copiesService+"Restore", &copiespb.VolumeResponse{Volume: restored})
-	w.Prints(`Restored uploads. To undo that, run "waypoint volume restore -before=restore uploads".`+"\n",
+	w.Prints(`Restored uploads. To undo that, run "waypoint restore -before=restore uploads".`+"\n",
 		"volume", "restore", "-before=v12", "-auto-approve", "uploads")
 	if got := w.Cluster.Request(copiesService + "Restore").(*copiespb.RestoreRequest); got.GetSnapshotId() != "S1" {
 		t.Errorf("sent %v", got)

@@ -16,6 +16,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/apppb"
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/client/files"
 	"waypoint/client/prepare"
@@ -63,6 +64,15 @@ func (opts *filesFlags) use(
 	host, err := o.Host(ctx, cc)
 	if err != nil {
 		return err
+	}
+	sel := &cli.Selection{Project: o.Project, Workspace: o.Workspace}
+	at, err := timeOnBranch(ctx, env, cc, sel, &historypb.PlanRequest{At: o.At, Target: o.Volume + ":"})
+	if err != nil {
+		return err
+	}
+	if at != o.At {
+		o.At = at
+		o.JournalUntil = at
 	}
 	agents, err := prepare.AgentHosts(ctx, cc)
 	switch {

@@ -125,6 +125,12 @@ or web/v12. Its apps restart in their present versions. Its present files become
 				}
 			}
 			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
+				sel := &cli.Selection{Project: v.GetProject(), Workspace: v.GetVolume().GetWorkspace()}
+				request := &historypb.PlanRequest{At: until, Target: v.GetVolume().GetName() + ":", InBucket: true}
+				until, err := timeOnBranch(ctx, env, jobs.cc, sel, request)
+				if err != nil {
+					return err
+				}
 				spec, err := jobs.hosts.VolumeRestore(v, host, until)
 				if err != nil {
 					return err

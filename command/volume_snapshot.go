@@ -37,8 +37,7 @@ func volumeSnapshotsCommand() *cli.Command {
 		Args:     "VOLUME",
 		Help: `A volume with copies gets a snapshot before each update of its workspace, and before each restore.
 When a copy takes over from a lost machine, its last states before the newest one become snapshots too.
-The last few are kept, and the list begins with the newest. "waypoint volume restore -before" takes a value of the
-column BEFORE, or an ID.
+The last few are kept, and the list begins with the newest. "waypoint restore ID VOLUME" goes back to one.
 
 HOLDS is the room of the snapshot's data that the present files no longer have. FREES is the part of it that no other
 snapshot has, which "waypoint volume delete-snapshot" frees. Both appear once the writer has measured them, and can be
@@ -281,8 +280,11 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 				"the backup's files: check them, and repeat the command if needed", v.GetName())
 		}
 	}
-	done := output.Linef(`Restored %s. To undo that, run "waypoint volume restore -before=%s %s".`,
-		strings.Join(names, " and "), beforeRestore, strings.Join(names, " "))
+	var undos []string
+	for _, name := range names {
+		undos = append(undos, fmt.Sprintf(`"waypoint restore -before=%s %s"`, beforeRestore, name))
+	}
+	done := output.Linef("Restored %s. To undo that, run %s.", strings.Join(names, " and "), strings.Join(undos, " and "))
 	return h.conn.Show(h.env, &copiespb.MoveResponse{Volumes: restored}, done)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
@@ -71,6 +72,10 @@ func (opts *jobFlags) fork(
 ) error {
 	source, err := inspectWorkspace(ctx, cc, sel.Project, work.GetFrom())
 	if err != nil {
+		return err
+	}
+	from := &cli.Selection{Project: sel.Project, Workspace: work.GetFrom()}
+	if work.At, err = timeOnBranch(ctx, env, cc, from, &historypb.PlanRequest{At: work.GetAt()}); err != nil {
 		return err
 	}
 	opts = opts.onHost(env, source.GetHost())
