@@ -22,6 +22,7 @@ func jobModels() map[jobpb.Operation]func(*attempt) {
 		jobpb.Operation_OPERATION_MACHINE:           moveInstances,
 		jobpb.Operation_OPERATION_EVACUATE:          moveInstances,
 		jobpb.Operation_OPERATION_UP:                up,
+		jobpb.Operation_OPERATION_REDEPLOY:          redeploy,
 		jobpb.Operation_OPERATION_RESTORE:           undoLostJob,
 		jobpb.Operation_OPERATION_DESTROY:           destroyApps,
 		jobpb.Operation_OPERATION_REVERT:            revertLeftUpdate,
@@ -152,7 +153,7 @@ func (a *attempt) tolerate(step func()) error {
 	return err
 }
 
-func (a *attempt) isForced() bool { return a.spec.GetCheckpoint().GetRestore().GetForce() }
+func (a *attempt) isForced() bool { return a.spec.IsForcedRestore() }
 
 func (a *attempt) mustCancel() bool {
 	return !a.isCanceled && !a.defersCancel && a.tx.Job(a.job.GetId()).GetCancelRequested()
@@ -167,8 +168,7 @@ func (a *attempt) failIfCanceled() {
 
 // runPartOn submits a part of the job, and waits for it.
 func (a *attempt) runPartOn(target *jobpb.Target, volume string, work *jobpb.CheckpointWork) {
-	id := ids.New()
-	a.call(&commandpb.JobSubmit{Id: id, Spec: &jobpb.Spec{
+	a.runPart(&jobpb.Spec{
 		Operation:  jobpb.Operation_OPERATION_WORKSPACE_PART,
 		Project:    project,
 		Workspace:  a.spec.GetWorkspace(),
@@ -176,12 +176,18 @@ func (a *attempt) runPartOn(target *jobpb.Target, volume string, work *jobpb.Che
 		PartOf:     a.fence,
 		Volume:     volume,
 		Checkpoint: work,
-	}})
+	})
+}
+
+func (a *attempt) runPart(spec *jobpb.Spec) *jobpb.Job {
+	id := ids.New()
+	a.call(&commandpb.JobSubmit{Id: id, Spec: spec})
 	a.await("a runner", time.Minute, func() bool { return a.tx.Job(id).GetState() != jobpb.State_STATE_QUEUED })
 	a.await("the part", patience, func() bool { return state.JobEnded(a.tx.Job(id)) })
 	if part := a.tx.Job(id); part.GetState() != jobpb.State_STATE_SUCCEEDED {
 		fail("part %s: %s", id, part.GetError())
 	}
+	return a.tx.Job(id)
 }
 
 func runPart(a *attempt) {

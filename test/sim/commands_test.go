@@ -42,6 +42,8 @@ func runRollback(p *process, s *site) {
 
 func runDestroy(p *process, s *site) { runJob(p, s.spec(jobpb.Operation_OPERATION_DESTROY)) }
 
+func runRedeploy(p *process, s *site) { runJob(p, s.spec(jobpb.Operation_OPERATION_REDEPLOY)) }
+
 func runBackupNow(p *process, s *site) {
 	spec := s.spec(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)
 	spec.Backup = &jobpb.BackupWork{OnMachines: !p.shape.hasBucket || p.chance(0.2)}
@@ -109,6 +111,9 @@ func restoreBackup(p *process, s *site, c *checkpointpb.Checkpoint) {
 		Id:         c.GetId(),
 		Replace:    c.GetWorkspace() == s.workspace && !goesOn && !present.AppsAndData().IsEmpty(),
 		StartEmpty: present.GetRestore().Lacking() != "",
+	}
+	if goesOn {
+		spec.Checkpoint.Point = present.GetRestore().GetPoint()
 	}
 	spec.Checkpoint.KeepsPresent = spec.GetCheckpoint().GetReplace() && !present.GetRestore().IsUnfinished()
 	runJob(p, spec)

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
 )
 
 // content is the data of a volume or a database: a set of numbered writes.
@@ -72,10 +73,11 @@ type storage struct {
 	// spareDatabases has the IDs of those that were made to replace another one.
 	spareDatabases map[string]bool
 	spares         map[spare]fetchedFiles
-	instants       map[string]instant // by checkpoint ID
-	bucket         map[string]content // restic's snapshots, by ID
-	points         []point            // of all journals, oldest first
-	uploads        map[string]content // by the path in the job
+	instants       map[string]instant   // by checkpoint ID
+	bucket         map[string]content   // restic's snapshots, by ID
+	points         []point              // of all journals, oldest first
+	manifests      map[string]*state.Tx // by the checkpoints that they name
+	uploads        map[string]content   // by the path in the job
 }
 
 // archived is what a database has had from some time on.
@@ -99,6 +101,7 @@ func newStorage() *storage {
 		spares:         map[spare]fetchedFiles{},
 		instants:       map[string]instant{},
 		bucket:         map[string]content{},
+		manifests:      map[string]*state.Tx{},
 		uploads:        map[string]content{},
 	}
 }
@@ -167,6 +170,7 @@ type site struct {
 	restores     int       // how many checkpoints restores and rollbacks have taken
 	waysBack     []wayBack // the user has deleted nothing that they need
 	past         past
+	visited      content // the writes that apps have confirmed to visitors
 }
 
 // replacement is the data that a restore, a revert, a rollback, a fork or an import is to leave.
@@ -342,5 +346,8 @@ func visitPart(s *site, part string) (written content) {
 	w.tracef("a visitor of %s has written to %s: %v", s.workspace, part, written)
 	w.reach("a visitor's write")
 	s.acknowledge(part, written)
+	if len(s.running) > 0 {
+		s.visited = s.visited.with(written)
+	}
 	return written
 }

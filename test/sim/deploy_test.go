@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/authpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
@@ -30,6 +31,14 @@ func up(a *attempt) {
 		deploy(a)
 	}
 	pruneDeployments(a)
+}
+
+// redeploy deploys the serving version again, as if its swarm were lost.
+func redeploy(a *attempt) {
+	if a.site.serving() != nil && !hasMissingVolume(a.site) {
+		deploy(a)
+		pruneDeployments(a)
+	}
 }
 
 func ensureDatabase(a *attempt) {
@@ -61,7 +70,11 @@ func deploy(a *attempt) {
 	err := try(func() {
 		startVersion(a, d)
 		a.call(&commandpb.DeploymentFinish{Id: d.GetId(), Fence: a.fence})
-		a.call(&commandpb.RecipePut{Id: d.GetId(), Fence: a.fence, Recipe: &recipepb.Recipe{Image: "image", Sealed: sealed()}})
+		recipe := &recipepb.Recipe{Image: "image", Sealed: sealed()}
+		if !a.breaks(0.1) {
+			recipe.SavedImage = &checkpointpb.Image{Digest: d.GetId()}
+		}
+		a.call(&commandpb.RecipePut{Id: d.GetId(), Fence: a.fence, Recipe: recipe})
 		release(a, d)
 	})
 	if err == nil {

@@ -53,6 +53,7 @@ func runRestore(p *process, s *site, target string) {
 	request := chooseBackup(p, s)
 	request.Target = target
 	request.Force = p.chance(0.2)
+	request.AllowMissingApps = target == "" && p.shape.hasBucket && p.chance(0.2) // That leads to a restore in steps.
 	runPlan(p, request)
 }
 
@@ -60,6 +61,16 @@ func runRestoreBeside(p *process, _ *site) {
 	request := chooseBackup(p, p.site(mainWorkspace))
 	request.As = copyWorkspace
 	runPlan(p, request)
+}
+
+// runRestoreBetweenReleases returns to a version that may have served too briefly to get a backup.
+func runRestoreBetweenReleases(p *process, s *site) {
+	runUp(p, s, false)
+	before := len(p.storage.points)
+	p.waitUntil(time.Minute, func() bool { return len(p.storage.points) > before })
+	at := timestamppb.Now()
+	runUp(p, s, false)
+	runPlan(p, &historypb.PlanRequest{Project: project, Workspace: s.workspace, At: at})
 }
 
 func runRestoreOfDeleted(p *process, s *site) {
@@ -76,6 +87,7 @@ func runRestoreOfRemovedVolume(p *process, s *site) {
 // runPlan runs the jobs that the servers plan. As with -detach, it may queue them all at once.
 func runPlan(p *process, request *historypb.PlanRequest) {
 	service, ctx := historyOf(p.world)
+	request.Revision = historypb.Revision
 	plan, err := service.PlanRestore(ctx, request)
 	check(err)
 	if slices.ContainsFunc(plan.GetJobs(), func(spec *jobpb.Spec) bool { return jobModels()[spec.GetOperation()] == nil }) {
@@ -86,15 +98,22 @@ func runPlan(p *process, request *historypb.PlanRequest) {
 	}
 	isDetached := p.chance(0.5)
 	var last string
+	var submitted []string
 	for _, spec := range plan.GetJobs() {
+		if work := spec.GetCheckpoint(); work.GetKeepsPresent() && !spec.IsForcedRestore() && p.chance(0.5) {
+			work.KeepsPresent = false
+			work.SavesPresent = true // The planner does that for a site with Redis.
+		}
 		if isDetached {
 			spec.After = last
 		} else if last != "" {
 			follow(p, last)
 		}
 		last = submit(p, spec)
+		submitted = append(submitted, last)
 	}
 	follow(p, last)
+	runUndo(p, request.GetWorkspace(), submitted)
 }
 
 // restoreInPlaceOf is restoreOf for a restore that has no record.

@@ -276,11 +276,13 @@ func checkMayDestroy(a *attempt, db *databasepb.Database) {
 	isAskedFor := operation == jobpb.Operation_OPERATION_WORKSPACE_DESTROY ||
 		(operation == jobpb.Operation_OPERATION_DATABASE_DESTROY && a.job.GetCreatedBy() != "")
 	isReverted := updateOf(a).HasFailed() && updateOf(a).GetCheckpointId() == db.GetKeptFor()
+	keeper := a.tx.Checkpoint(db.GetKeptFor())
+	isLeftToBucket := keeper.GetSavedAt() != nil && time.Since(keeper.GetTakenAt().AsTime()) > backup.KeepRequested
 	switch {
 	case isAskedFor || db.GetState() != databasepb.State_STATE_READY:
 	case db.Name() == databaseName:
 		a.violate("%s destroys the database that the app uses", a.name)
-	case a.tx.Checkpoint(db.GetKeptFor()) != nil && !isReverted:
+	case keeper != nil && !isReverted && !isLeftToBucket:
 		a.violate("%s destroys database %s, which backup %s keeps", a.name, db.Name(), db.GetKeptFor())
 	}
 }

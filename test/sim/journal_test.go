@@ -1,8 +1,12 @@
 package sim
 
 import (
+	"maps"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	follower "waypoint/agent/leader/journal"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -28,7 +32,7 @@ func (t leaderTask) keepJournals() {
 		seen := t.version
 		for _, s := range t.sites {
 			if ref := (state.WorkspaceRef{Project: project, Workspace: s.workspace}); state.HasJournal(t.tx, ref) {
-				addPoint(s, ref)
+				t.addPoint(s, ref)
 				t.setBases(s)
 			}
 		}
@@ -53,23 +57,34 @@ func (t leaderTask) setBases(s *site) {
 }
 
 // addPoint notes the present data of a site, unless the journal waits. That data must be fit to serve.
-func addPoint(s *site, ref state.WorkspaceRef) {
+func (t leaderTask) addPoint(s *site, ref state.WorkspaceRef) {
 	w := s.w
 	if state.JournalPause(w.tx, ref) != "" {
 		return
 	}
-	p := point{Entry: &journalpb.Entry{}, workspace: s.workspace, at: time.Now(), data: dataset{}}
-	p.Deployments = w.tx.DraftCheckpoint(project, s.workspace).Deployments()
+	deployments := func() map[string]string { return w.tx.DraftCheckpoint(project, s.workspace).Deployments() }
+	e := &journalpb.Entry{Deployments: deployments()}
+	e.OutlineId = follower.ProvideOutline(t.ctx, t, w.tx, ref)
+	if state.JournalPause(w.tx, ref) != "" || !maps.Equal(deployments(), e.GetDeployments()) {
+		return
+	}
+	p := point{Entry: e, workspace: s.workspace, at: time.Now(), data: dataset{}}
 	for _, v := range state.JournaledVolumes(w.tx, ref) {
 		r := writerOf(w, v)
 		if r == nil || !w.tx.IsInUse(v) {
 			return
 		}
-		p.Volumes = append(p.Volumes, &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Round: &copiespb.Round{Sequence: 1}})
+		change := &journalpb.Volume{Id: v.GetId(), Name: v.GetName(), Round: &copiespb.Round{Sequence: 1}}
+		if newestBackup(s).Volume(v.GetName()).GetId() == v.GetId() { // Otherwise it joins the chain.
+			change.Parent = &copiespb.Round{}
+		}
+		p.Volumes = append(p.Volumes, change)
 		p.data[v.GetName()] = r.files
 	}
 	for _, db := range state.JournaledDatabases(w.tx, ref) {
-		p.Databases = append(p.Databases, &journalpb.Position{DatabaseId: db.GetId(), Location: db.GetSpec().Location(), Lsn: "0/2"})
+		p.Databases = append(p.Databases, &journalpb.Position{
+			DatabaseId: db.GetId(), Location: db.GetSpec().Location(), Lsn: "0/2", ReadAt: timestamppb.New(p.at),
+		})
 		p.data[db.Name()] = w.storage.databases[db.GetId()]
 	}
 	if why := s.halfness(); why != "" || s.isHeld {
@@ -77,6 +92,7 @@ func addPoint(s *site, ref state.WorkspaceRef) {
 	}
 	w.tracef("the journal of %s gets %v", s.workspace, p.data)
 	w.storage.points = append(w.storage.points, p)
+	checkAge(s, p)
 }
 
 // followJournal returns the entries from a base up to a time. The sequence number of a point is its index plus one.
@@ -111,6 +127,12 @@ func dataAtPoint(a *attempt, c *checkpointpb.Checkpoint, wanted *journalpb.Point
 		if _, isRestored := data[part]; isRestored {
 			data[part] = writes
 		}
+	}
+	if ran := a.storage.pointOf(wanted).GetDeployments(); len(c.GetApps()) > 0 && !maps.Equal(c.Deployments(), ran) {
+		a.violate("%s starts %v on the data of %v", a.name, c.Deployments(), ran)
+	}
+	if c.GetOutline() {
+		a.reach("a restore to a version that no backup has")
 	}
 	a.reach("a restore to a point of the journal")
 	return data

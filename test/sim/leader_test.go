@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -58,7 +59,7 @@ func electLeader(w *world) {
 	start("jobs", func(t leaderTask) { t.follow(time.Second, t.planJobs) })
 	start("copies", func(t leaderTask) { t.follow(5*time.Second, copies.Plan) })
 	start("backups", func(t leaderTask) { t.follow(15*time.Second, backups.Plan) })
-	start("manifests", func(t leaderTask) { t.follow(time.Minute, planManifest) })
+	start("manifests", func(t leaderTask) { t.follow(time.Minute, t.planManifest) })
 	start("journal", leaderTask.keepJournals)
 	start("contact", leaderTask.watchMachines)
 	start("drain", leaderTask.drainMachines)
@@ -125,14 +126,11 @@ func (t leaderTask) planJobs(tx *state.Tx, _ time.Time) (due []commandpb.Kind, _
 	return due, wait
 }
 
-// planManifest stands in for the task that writes the manifest to the bucket. Only what that names is tested.
-func planManifest(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
+// planManifest stands in for the task that writes the manifest to the bucket.
+func (t leaderTask) planManifest(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 	report := &commandpb.ManifestReport{Folder: tx.Bucket().GetFolder(), TakenAt: timestamppb.New(now)}
-	for _, site := range tx.SitesToRestore() {
-		if id := site.GetCheckpointId(); id != "" {
-			report.CheckpointIds = append(report.CheckpointIds, id)
-		}
-	}
+	report.CheckpointIds = state.ManifestCheckpoints(tx)
+	t.storage.manifests[fmt.Sprint(report.GetCheckpointIds())] = t.tx
 	if slices.Equal(report.GetCheckpointIds(), tx.Bucket().GetManifestCheckpoints()) {
 		return nil, time.Hour
 	}

@@ -1,19 +1,23 @@
 package sim
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	follower "waypoint/agent/leader/journal"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
+	"waypoint/client/prepare"
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/bucket/journal"
+	rpcjournal "waypoint/rpc/journal"
 )
 
 // This file is the oracle of restores. It records what visitors have seen, and compares the real planner's answers with it.
@@ -185,5 +189,52 @@ func checkUsesJournal(s *site, request *historypb.PlanRequest, plan *historypb.P
 		if fits && p.at.After(plan.GetAt().AsTime()) {
 			s.w.violate("a restore to %s leaves out the point of %s: %q", at, p.at, plan.GetEffects())
 		}
+	}
+}
+
+// checkAge checks that the status promises no later data than the newest manifest and the journal would bring back.
+func checkAge(s *site, newest point) {
+	w, ref := s.w, state.WorkspaceRef{Project: project, Workspace: s.workspace}
+	promised, limit := follower.Reach(w.tx, ref, journal.Entry{Name: journal.Name{Millis: newest.at.UnixMilli()}, Entry: newest.Entry})
+	manifest := w.storage.manifests[fmt.Sprint(w.tx.Bucket().GetManifestCheckpoints())]
+	named := w.tx.WorkspaceBackup(project, s.workspace).Restorable
+	// Unlike the leader, the simulation makes a base of a backup only after its end.
+	if limit != "" || manifest.Checkpoint(named.GetId()).GetJournal() == nil {
+		return
+	}
+	_, ctx := historyOf(w)
+	found, err := rpcjournal.New(rpcjournal.Config{Follow: w.followJournal}).Search(ctx, manifest, ref, "", journal.Forever())
+	if promised.After(found.GetPoint().GetTakenAt().AsTime()) && promised.After(named.GetTakenAt().AsTime()) {
+		w.violate("the status promises the data of %s, but the bucket has %v: %v", promised, found, err)
+	}
+	w.reach("a check of the age in the status")
+}
+
+// checkUndoIsWhole is called when a restore in steps begins to replace data, with its backup of the present state.
+func checkUndoIsWhole(s *site, undo *checkpointpb.Checkpoint) {
+	saved := s.w.storage.instantOf(undo).data
+	for _, part := range saved.parts() {
+		if lost := s.acknowledged[part].without(saved[part]); lost.overlaps(s.visited) {
+			s.w.violate("the undo of a restore lacks the %v of %s", lost, part)
+		}
+	}
+}
+
+// runUndo checks that the planner accepts the undo of some jobs, and may run it.
+func runUndo(p *process, workspace string, jobIDs []string) {
+	service, ctx := historyOf(p.world)
+	list, err := service.List(ctx, &historypb.ListRequest{Project: project, Workspace: workspace})
+	check(err)
+	undo := prepare.UndoOfJobs(list.GetBackups(), jobIDs...)
+	if undo == nil {
+		return
+	}
+	isRestoringAgain := p.tx.WorkspaceRestore(project, workspace).IsUnfinished()
+	if plan, err := service.PlanRestore(ctx, undo); plan.GetBackup().GetId() != undo.GetId() && !isRestoringAgain {
+		p.violate("the undo %v leads to the plan %v: %v", undo, plan, err)
+	}
+	if p.chance(0.3) {
+		runPlan(p, undo)
+		p.reach("the undo of a restore")
 	}
 }

@@ -40,7 +40,14 @@ func restoreWorkspace(a *attempt) {
 		return
 	}
 	if r.GetPhase() != projectpb.Restore_PHASE_DEPLOYING {
-		restoreData(a, r, c)
+		err := try(func() { restoreData(a, r, c) })
+		hasJob := a.isOf(a.tx.Job(a.job.GetId())) && a.tx.Job(a.job.GetId()).GetState() == jobpb.State_STATE_RUNNING
+		isUntouched := a.tx.RestoreMadeBy(a.job).GetPhase() == projectpb.Restore_PHASE_FETCHING
+		if err != nil && hasJob && isUntouched && a.spec.GetCheckpoint().BacksUpPresent() {
+			a.defersCancel = true
+			startServing(a)
+		}
+		check(err)
 	}
 	if len(c.GetApps()) > 0 && a.site.serving() == nil {
 		destroyApps(a)
@@ -75,16 +82,19 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 		}
 		forVolumes(jobpb.CheckpointWork_STEP_FETCH)
 		var undo *checkpointpb.Checkpoint
-		if r.GetPhase() == projectpb.Restore_PHASE_FETCHING && a.spec.GetCheckpoint().GetKeepsPresent() {
+		if r.GetPhase() == projectpb.Restore_PHASE_FETCHING && a.spec.GetCheckpoint().BacksUpPresent() {
 			undo = keepPresent(a)
 		}
 		advanceRestore(a, &workspacepb.AdvanceRequest{Phase: projectpb.Restore_PHASE_INCOMPLETE})
-		if undo != nil {
+		if undo.GetKept() != nil {
 			promiseWayBack(a.site, undo)
 			a.reach("the backup before a restore in steps")
 		}
 		awaitReaders(a)
 		destroyApps(a)
+		if undo != nil {
+			checkUndoIsWhole(a.site, undo)
+		}
 		begin()
 		for _, saved := range c.GetDatabases() {
 			installDatabase(a, r, saved.GetName())
@@ -105,8 +115,15 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 	}
 }
 
-// keepPresent takes a kept checkpoint. A restore with force, or one of "waypoint backup restore", may go on without it.
+// keepPresent stops the apps, and makes a backup. A restore with force, or one of "waypoint backup restore", may go on
+// without it.
 func keepPresent(a *attempt) (c *checkpointpb.Checkpoint) {
+	stopApps(a)
+	if a.spec.GetCheckpoint().GetSavesPresent() {
+		job := a.runPart(jobpb.NewBackupOfRestore(a.spec, a.fence, &jobpb.Target{Host: a.host.name}))
+		a.reach("the backup to the bucket within a restore")
+		return a.tx.CheckpointOf(job)
+	}
 	if a.spec.GetCheckpoint().GetRestore() != nil && !a.isForced() {
 		return takeCheckpoint(a)
 	}

@@ -98,6 +98,8 @@ func goals() []string {
 		"the return of a deleted part", "the backup before a restore in steps", "a job after another one",
 		"the end of a database with its backup", "the return of a failed deployment's files",
 		"a restore to a point of the journal", "a plan for a time after a restore", "a plan for a site that is gone",
+		"a restore to a version that no backup has", "a check of the age in the status", "the undo of a restore",
+		"the backup to the bucket within a restore",
 	}
 	for _, c := range userCommands() {
 		wanted = append(wanted, "waypoint "+c.name)
