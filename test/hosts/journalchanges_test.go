@@ -51,11 +51,11 @@ func TestASiteThatKeepsChangingLosesSeconds(t *testing.T) {
 		next = time.Now().Add(deployEvery)
 		upIn(l, "notes", changingNotes(l, version, volumes...))
 	}
-	const describeUpload = "cd /new; stat -c '%u %a' . upload; cksum upload"
+	const describeUpload = "cd /new; stat -c '%u %a' . upload; md5sum upload"
 	deploy(2, "old", "new")
 	upload := shell("chown 33 /new; head -c 1073741824 /dev/urandom >/new/upload; " + describeUpload)
 	deploy(3, "new")
-	l.Waypoint("destroy", "-project=notes", "-app=notes", approve, "-deployment=v1", "-deployment=v2")
+	l.Waypoint("destroy", "-project=notes", "-app=notes", approve, "-deployment=v2")
 	l.Waypoint("volume", "remove", "-project=notes", "-no-backup", "-confirm=old", "old")
 	deploy(4, "new")
 	awaitJournals(l, app) // The upload is no longer under way.

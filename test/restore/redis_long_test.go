@@ -46,8 +46,8 @@ func (s shop) wantKey(want string) {
 }
 
 func TestRedisGoesBackInStepsUnlessItIsACache(t *testing.T) {
-	dockerd.NeedImage(t, dockerd.Redis)
 	s := startMachine(t)
+	dockerd.NeedImage(t, dockerd.Redis)
 	s.onlyFiles = true
 	store := s.startStore()
 	s.setUpBucket(store)

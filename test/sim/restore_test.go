@@ -71,7 +71,8 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 			}
 		}
 	}
-	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE && len(a.site.running) == 0 {
+	areAppsDestroyed := len(a.site.running) == 0 && a.site.serving() == nil // Before that, no data has changed.
+	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE && areAppsDestroyed {
 		begin()
 	}
 	forVolumes := volumeSteps(a, r, c)

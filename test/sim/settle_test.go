@@ -56,7 +56,7 @@ func passDays(p *process, days time.Duration, left func(*world) []string) {
 	p.tracef("days pass, with %q", left(p.world))
 	_ = task.Sleep(p.ctx, days)
 	isClean := func() bool { return business(p.world) == "" && len(left(p.world)) == 0 }
-	if !p.waitUntil(patience, isClean) {
+	if !p.waitUntil(time.Duration(len(left(p.world)))*patience, isClean) { // They go one after the other.
 		fail("days later, the cluster still has %q", left(p.world))
 	}
 }
