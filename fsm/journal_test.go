@@ -86,3 +86,37 @@ func TestUploadsAreCountedForThirtyDays(t *testing.T) {
 		t.Errorf("the uploads are %v", settings.GetJournalUploads())
 	}
 }
+
+func TestAnOutlineHasTheVersionsSinceTheLastBackup(t *testing.T) {
+	m := newShop(t)
+	m.servesTag("v1", "wiki@sha256:1")
+	base := m.store.Read().DraftCheckpoint("shop", "default")
+	base.Id = "base"
+	base.Folder = "old"
+	base.TakenAt = m.stamp()
+	base.SavedAt = m.stamp()
+	base.Images = []*checkpointpb.Image{{Name: "wiki@sha256:1"}}
+	m.withArchivedBucket(base)
+	m.ok(m.lead(m.baseIn("base")))
+	outline := func(id string) *commandpb.JournalOutline {
+		return &commandpb.JournalOutline{Id: id, Project: "shop", Workspace: "default"}
+	}
+	m.refused(errs.Conflict, m.lead(outline("unchanged")))
+
+	m.servesTag("v2", "wiki@sha256:1")
+	m.refused(errs.PermissionDenied, m.as(node1, outline("second")))
+	m.ok(m.lead(outline("second")))
+	if c := state.LastOutline(m.store.Read(), base); c.Deployments()[shopRef().GetApp()] != "v2" || len(c.GetImages()) != 1 {
+		t.Errorf("the outline is %v", c)
+	}
+	if backups := m.store.Read().Checkpoints("shop", "default"); len(backups) != 1 {
+		t.Errorf("the backups are %v", backups)
+	}
+
+	m.servesTag("v3", "wiki@sha256:3")
+	m.refused(errs.Conflict, m.lead(outline("without-image")))
+	m.ok(m.lead(&commandpb.JournalBase{CheckpointId: "base"}))
+	if m.store.Read().Checkpoint("second") != nil {
+		t.Error("the outline outlives its base")
+	}
+}
