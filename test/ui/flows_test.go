@@ -157,6 +157,8 @@ func TestMakeAndRevokeAToken(t *testing.T) {
 func TestFindTheLogOfATime(t *testing.T) {
 	byHand(t, "/p/hello/web/history", func(t *testing.T, b *browser, h hand, _ string) {
 		b.poll(`document.querySelector(".volume") !== null`)
+		// An update of the page may give the bar another time or count, and so another name.
+		b.do("stop the updates", chromedp.Evaluate(`live.replaceWith(live.cloneNode(true)); 0`, nil))
 		var name string
 		b.do("read the name of a bar", chromedp.Evaluate(`document.querySelector(".volume").parentNode.ariaLabel`, &name))
 		h.press(b, name) // "Logs from 15:04:05: 12 lines"
