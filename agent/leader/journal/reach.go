@@ -58,7 +58,8 @@ func Reach(tx *state.Tx, ref state.WorkspaceRef, e journal.Entry) (_ time.Time, 
 	case releases.GetId() != e.GetOutlineId() || !isInManifest(releases.GetId()):
 		limit = "its present versions and parts are on their way to the bucket"
 	}
-	if limit = cmp.Or(limit, journal.Misfit(e.Entry, base, releases)); limit != "" {
+	limit = cmp.Or(limit, journal.Misfit(e.Entry, base, releases))
+	if limit != "" {
 		return named.GetTakenAt().AsTime(), limit
 	}
 	reach := e.Name.Time()

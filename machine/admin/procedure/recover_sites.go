@@ -184,7 +184,8 @@ func (r *siteRecovery) awaitApps(ctx context.Context, workspaces []*apppb.Ref) e
 		if err != nil {
 			return err.Error()
 		}
-		if down = lifecycle.DownApps(c); slices.ContainsFunc(down, isAwaited) {
+		down = lifecycle.DownApps(c)
+		if slices.ContainsFunc(down, isAwaited) {
 			return "some apps are not ready"
 		}
 		return ""
