@@ -1,9 +1,12 @@
 package filetree
 
 import (
+	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"slices"
@@ -144,6 +147,26 @@ func (c Copy) staleSidecars(target string, survey io.Reader) (stale []string, _ 
 		return nil, err
 	}
 	return stale, nil
+}
+
+// addFromArchive is like addRegular. If the file is a SQLite database, it deletes the sidecars of the replaced one.
+func (u *unpacker) addFromArchive(dir int, name string, header *tar.Header, content io.Reader) error {
+	if databaseOf(name) != "" {
+		u.sidecars[name] = true
+	}
+	var w headWriter
+	if err := u.addRegular(dir, name, header, io.TeeReader(content, &w)); err != nil || string(w.head) != sqliteHeader {
+		return err
+	}
+	for _, suffix := range SidecarSuffixes() {
+		if u.sidecars[name+suffix] {
+			continue
+		}
+		if err := u.root.Remove(name + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // warnOfPart returns a warning if a path is only a part of a database, or "".

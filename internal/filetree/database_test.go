@@ -54,10 +54,11 @@ func TestASQLiteDatabaseArrivesWithExactlyItsSidecars(t *testing.T) {
 	}
 }
 
-func TestTheDownloadOfASQLiteDatabaseHasItsSidecars(t *testing.T) {
+func TestATarStreamBringsASQLiteDatabaseWithExactlyItsSidecars(t *testing.T) {
 	for seed := range uint64(8) {
 		from, to := t.TempDir(), t.TempDir()
 		putDatabase(t, rand.New(rand.NewPCG(seed, 0)), filepath.Join(from, "app.db"), "now")
+		putDatabase(t, rand.New(rand.NewPCG(seed, 1)), filepath.Join(to, "app.db"), "replaced")
 		var archive bytes.Buffer
 		_, err := Pack(served(t, Dir{Path: from, Within: "app.db"}), "app.db", &archive)
 		must.NoError(t, err)

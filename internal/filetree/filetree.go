@@ -54,6 +54,8 @@ type Request struct {
 	Page   Page   // limits a list of one level; runners before 0.5 ignore it
 	Adopt  bool   // see Copy; runners before 0.5 ignore it
 	Limit  int64  // if positive, at most so many bytes are read; runners before 0.6 ignore it
+	// Archive is true if the tar stream leaves out no unchanged file. Its SQLite databases then lose all other sidecars.
+	Archive bool
 
 	// The remaining fields are set by Copy.
 
@@ -290,7 +292,7 @@ func Pack(t Tree, name string, w io.Writer) (stats Stats, err error) {
 // Upload is like Unpack, but adopts the owners of the target; see Copy.Adopt. If the directory is in use, it keeps its
 // owner and mode.
 func Upload(t Tree, dir string, r io.Reader) (Stats, error) {
-	return t.Do(Request{Action: actionUnpack, Path: dir, Adopt: true, KeepTop: true}, r, io.Discard)
+	return t.Do(Request{Action: actionUnpack, Path: dir, Adopt: true, KeepTop: true, Archive: true}, r, io.Discard)
 }
 
 // Unpack reads a tar stream into a directory, which it creates if necessary. Each file is replaced atomically. A
@@ -300,7 +302,7 @@ func Unpack(t Tree, dir string, r io.Reader) (Stats, error) { return UnpackAs(t,
 
 // UnpackAs is like Unpack, but gives all files to an owner, unless that is nil.
 func UnpackAs(t Tree, dir string, owner *Owner, r io.Reader) (Stats, error) {
-	return t.Do(Request{Action: actionUnpack, Path: dir, Owner: owner}, r, io.Discard)
+	return t.Do(Request{Action: actionUnpack, Path: dir, Owner: owner, Archive: true}, r, io.Discard)
 }
 
 // Remove deletes files, and directories with their files. They need not exist.

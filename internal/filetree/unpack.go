@@ -32,7 +32,8 @@ type unpacker struct {
 	partPrefix string
 	draft      string // the name of a small file until it is complete
 	buffer     []byte
-	unmeasured int // bytes written since the last look at the free space
+	unmeasured int             // bytes written since the last look at the free space
+	sidecars   map[string]bool // the files of an archive whose names are those of sidecars
 	stats      Stats
 }
 
@@ -41,6 +42,7 @@ func (d Dir) unpack(tree *os.Root, req Request, in io.Reader) (Stats, error) {
 	u := &unpacker{
 		req: req, target: d, setsOwners: os.Geteuid() == 0,
 		partPrefix: prefix, draft: prefix + rand.Text(), buffer: make([]byte, bufferSize),
+		sidecars: map[string]bool{},
 	}
 	if req.Adopt && u.setsOwners {
 		present, err := os.OpenRoot(cmp.Or(d.Replaces, d.Path))
@@ -183,6 +185,9 @@ func (u *unpacker) add(name string, header *tar.Header, content io.Reader) error
 		return u.addDir(name, header)
 	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeCont:
 		u.stats.Files++
+		if u.req.Archive {
+			return u.addFromArchive(dir, name, header, content)
+		}
 		return u.addRegular(dir, name, header, content)
 	case tar.TypeSymlink, tar.TypeLink:
 		u.stats.Files++
