@@ -77,6 +77,11 @@ func newUpdate(o *op, job *jobpb.Job) (*updatepb.Update, error) {
 	if err := checkMayHold(o, state.WorkspaceOf(spec)); err != nil {
 		return nil, err
 	}
+	// The job may have been queued before a restore failed. Its revert would start apps whose writes no undo has.
+	obstacle := o.Obstacle(state.WorkspaceOf(spec), state.ActionOperate, state.InTest)
+	if obstacle != nil && o.active(nodeVersion8) {
+		return nil, errs.New(errs.Conflict, "%s", obstacle.Reason)
+	}
 	u := &updatepb.Update{
 		Id: job.GetId(), JobId: job.GetId(), Project: spec.GetProject(), Workspace: spec.GetWorkspace(), StartedAt: o.now,
 	}

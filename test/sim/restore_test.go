@@ -71,8 +71,7 @@ func restoreData(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 			}
 		}
 	}
-	areAppsDestroyed := len(a.site.running) == 0 && a.site.serving() == nil // Before that, no data has changed.
-	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE && areAppsDestroyed {
+	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE && len(a.site.running) == 0 {
 		begin()
 	}
 	forVolumes := volumeSteps(a, r, c)
