@@ -53,15 +53,15 @@ func (tx *Tx) siteToRestore(project *projectpb.Project, workspace string) *bucke
 			last := cmp.Or(LastOutline(tx, c), c)
 			site.HasVolumes, site.HasDatabases = len(last.GetVolumes()) > 0, len(last.GetDatabases()) > 0
 			site.HasJournal = c.GetJournal() != nil
-			site.LeftOut = slices.Concat(c.GetLeftOut(), newerThan(last, has), site.LeftOut)
+			site.LeftOut = slices.Concat(c.GetLeftOut(), lackingIn(c, last, has), site.LeftOut)
 			break
 		}
 	}
 	return site
 }
 
-// newerThan names what a workspace has got since a checkpoint.
-func newerThan(c *checkpointpb.Checkpoint, has *workspacepb.Contents) (names []string) {
+// lackingIn names the parts of a workspace that are not in c, which is a saved checkpoint or its last outline.
+func lackingIn(saved, c *checkpointpb.Checkpoint, has *workspacepb.Contents) (names []string) {
 	const reason = " is newer than the backup"
 	for _, name := range has.GetApps() {
 		if !slices.ContainsFunc(c.GetApps(), func(a *checkpointpb.App) bool { return a.GetName() == name }) {
@@ -74,7 +74,11 @@ func newerThan(c *checkpointpb.Checkpoint, has *workspacepb.Contents) (names []s
 		}
 	}
 	for _, name := range has.GetVolumes() {
-		if c.Volume(name) == nil {
+		switch {
+		case c.Volume(name) != nil:
+		case saved.Volume(name) != nil:
+			names = append(names, "volume "+name+", which the newest version does not use")
+		default:
 			names = append(names, "volume "+name+reason)
 		}
 	}
