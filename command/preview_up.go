@@ -104,10 +104,14 @@ func (opts *previewUpFlags) open(ctx context.Context, f *previewFollower) error 
 	p, err := f.until(ctx, func(p *previewpb.Preview) bool {
 		return p.GetState() != previewpb.State_STATE_WAITING && p.GetState() != previewpb.State_STATE_COPYING
 	})
-	if err != nil || p.GetCopied() {
+	if err != nil {
 		return err
 	}
-	return opts.failure(p)
+	if !p.GetCopied() {
+		return opts.failure(p)
+	}
+	fmt.Fprintln(f.env.Stderr, "The apps of the preview can reach the outside, and may repeat work that is queued in copied data.")
+	return nil
 }
 
 // showResult waits until the preview has the result of the job, and prints the preview for -json.
