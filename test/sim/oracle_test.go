@@ -29,7 +29,8 @@ const askEvery = 8
 type past struct {
 	periods      []period // oldest first
 	acknowledged content  // all that anybody was ever told of
-	// deleted has what was acknowledged before a part was last missing. To delete a part is a change like any other, so
+	served       content  // all that visitors could ever see; a restore can acknowledge it later
+	// deleted has what was served or acknowledged before a part was last missing. To delete a part is a change like any other, so
 	// later states descend from those before it.
 	deleted content
 	// disturbances has the times at which data was being replaced, oldest first.
@@ -66,9 +67,12 @@ func (p *past) record(s *site) {
 		return
 	}
 	if slices.ContainsFunc(s.parts(), func(part string) bool { return s.volume(part) == nil && s.database(part) == nil }) {
-		p.deleted = p.acknowledged
+		p.deleted = p.acknowledged.with(p.served)
 	}
 	now := period{time.Now(), served(s), p.deleted}
+	for _, writes := range now.data {
+		p.served = p.served.with(writes)
+	}
 	n := len(p.periods)
 	switch {
 	case n > 0 && p.periods[n-1].since.Equal(now.since):
