@@ -826,7 +826,9 @@ type Site struct {
 	HasVolumes   bool     `protobuf:"varint,7,opt,name=has_volumes,json=hasVolumes,proto3" json:"has_volumes,omitempty"`
 	HasDatabases bool     `protobuf:"varint,8,opt,name=has_databases,json=hasDatabases,proto3" json:"has_databases,omitempty"`
 	// has_journal is true if the journal goes on from that checkpoint.
-	HasJournal    bool `protobuf:"varint,900,opt,name=has_journal,json=hasJournal,proto3" json:"has_journal,omitempty"`
+	HasJournal bool `protobuf:"varint,900,opt,name=has_journal,json=hasJournal,proto3" json:"has_journal,omitempty"`
+	// bytes is the size of that checkpoint's data. Since release 0.6.
+	Bytes         uint64 `protobuf:"varint,1000,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -924,6 +926,13 @@ func (x *Site) GetHasJournal() bool {
 	return false
 }
 
+func (x *Site) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
@@ -1006,7 +1015,7 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\x05sites\x18\x82\x05 \x03(\v2\x15.waypoint.bucket.SiteB\x06\x80\xe1\x18\x80\x80\x04R\x05sites\x12\x1b\n" +
 	"\bunsigned\x18\x84\a \x01(\bR\bunsigned\x12$\n" +
 	"\roriginal_runs\x18\x85\a \x01(\bR\foriginalRuns\x12\"\n" +
-	"\fmark_cleared\x18\x86\a \x01(\bR\vmarkCleared\"\xca\x02\n" +
+	"\fmark_cleared\x18\x86\a \x01(\bR\vmarkCleared\"\xe1\x02\n" +
 	"\x04Site\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12#\n" +
@@ -1019,7 +1028,8 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"hasVolumes\x12#\n" +
 	"\rhas_databases\x18\b \x01(\bR\fhasDatabases\x12 \n" +
 	"\vhas_journal\x18\x84\a \x01(\bR\n" +
-	"hasJournalB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
+	"hasJournal\x12\x15\n" +
+	"\x05bytes\x18\xe8\a \x01(\x04R\x05bytesB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
 
 var (
 	file_api_bucketpb_bucket_proto_rawDescOnce sync.Once

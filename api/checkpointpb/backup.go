@@ -46,6 +46,10 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	} else if every := x.GetStatus().GetTestEvery(); every != nil {
 		notes = append(notes, fmt.Sprintf("It is tested every %g days.", every.AsDuration().Hours()/24))
 	}
+	if x.GetTestedOnClones() {
+		notes = append(notes, "The last test ran on clones of the volumes, and read only a share of their files from the bucket, "+
+			"because the machines lack the room for a second copy.")
+	}
 	if x.GetTestObstacle() != "" {
 		notes = append(notes, "No test can begin: "+x.GetTestObstacle()+".")
 	}

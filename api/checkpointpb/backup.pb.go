@@ -553,6 +553,8 @@ type WorkspaceStatus struct {
 	TestObstacle string `protobuf:"bytes,650,opt,name=test_obstacle,json=testObstacle,proto3" json:"test_obstacle,omitempty"`
 	// test_off is true if the weekly test of the whole workspace is turned off.
 	TestOff bool `protobuf:"varint,651,opt,name=test_off,json=testOff,proto3" json:"test_off,omitempty"`
+	// tested_on_clones is true if the last test that has passed has read only a share of the volumes from the bucket.
+	TestedOnClones bool `protobuf:"varint,1010,opt,name=tested_on_clones,json=testedOnClones,proto3" json:"tested_on_clones,omitempty"`
 	// journal_to is how far the journal reaches beyond restorable_to. It is unset if it does not, or if that is unknown.
 	JournalTo *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=journal_to,json=journalTo,proto3" json:"journal_to,omitempty"`
 	// journal_note says why journal_to is unset or does not advance, unless the workspace has no journal.
@@ -673,6 +675,13 @@ func (x *WorkspaceStatus) GetTestObstacle() string {
 func (x *WorkspaceStatus) GetTestOff() bool {
 	if x != nil {
 		return x.TestOff
+	}
+	return false
+}
+
+func (x *WorkspaceStatus) GetTestedOnClones() bool {
+	if x != nil {
+		return x.TestedOnClones
 	}
 	return false
 }
@@ -948,7 +957,7 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\fstored_bytes\x18\x85\a \x01(\x04R\vstoredBytes\x12*\n" +
 	"\x10downloaded_bytes\x18\x86\a \x01(\x04R\x0fdownloadedBytes\x12(\n" +
 	"\x0fjournal_objects\x18\x87\a \x01(\x04R\x0ejournalObjects\x12$\n" +
-	"\rjournal_bytes\x18\x88\a \x01(\x04R\fjournalBytes\"\xa9\x04\n" +
+	"\rjournal_bytes\x18\x88\a \x01(\x04R\fjournalBytes\"\xd4\x04\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -962,7 +971,8 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\x04host\x18\n" +
 	" \x01(\tR\x04host\x12$\n" +
 	"\rtest_obstacle\x18\x8a\x05 \x01(\tR\ftestObstacle\x12\x1a\n" +
-	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\x12:\n" +
+	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\x12)\n" +
+	"\x10tested_on_clones\x18\xf2\a \x01(\bR\x0etestedOnClones\x12:\n" +
 	"\n" +
 	"journal_to\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\tjournalTo\x12\"\n" +
 	"\fjournal_note\x18\x85\a \x01(\tR\vjournalNote\x12(\n" +

@@ -135,7 +135,7 @@ func (x Shortage_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Shortage_Stage.Descriptor instead.
 func (Shortage_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6, 0}
 }
 
 type Handover_Reason int32
@@ -193,7 +193,7 @@ func (x Handover_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Handover_Reason.Descriptor instead.
 func (Handover_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13, 0}
 }
 
 type Snapshot_Kind int32
@@ -206,6 +206,8 @@ const (
 	Snapshot_KIND_TAKEOVER    Snapshot_Kind = 4 // It is one of the last rounds before that of a takeover. All holders keep it.
 	Snapshot_KIND_SCHEDULE    Snapshot_Kind = 5 // It is of a scheduled backup on the machines. All holders keep it. Since node version 7.
 	Snapshot_KIND_REQUEST     Snapshot_Kind = 6 // Likewise, for a backup that a user has asked for.
+	Snapshot_KIND_CACHE       Snapshot_Kind = 7 // It has the files of a backup in the bucket. All holders keep it while they have room. Since 8.
+	Snapshot_KIND_STAGED      Snapshot_Kind = 8 // It is a clone, or the origin of one. All holders keep it until its job ends. Since 8.
 )
 
 // Enum value maps for Snapshot_Kind.
@@ -218,6 +220,8 @@ var (
 		4: "KIND_TAKEOVER",
 		5: "KIND_SCHEDULE",
 		6: "KIND_REQUEST",
+		7: "KIND_CACHE",
+		8: "KIND_STAGED",
 	}
 	Snapshot_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -227,6 +231,8 @@ var (
 		"KIND_TAKEOVER":    4,
 		"KIND_SCHEDULE":    5,
 		"KIND_REQUEST":     6,
+		"KIND_CACHE":       7,
+		"KIND_STAGED":      8,
 	}
 )
 
@@ -254,7 +260,7 @@ func (x Snapshot_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Snapshot_Kind.Descriptor instead.
 func (Snapshot_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14, 0}
 }
 
 // Volume is a volume in the stores of machines. Its project's record of it has the same ID.
@@ -599,7 +605,8 @@ func (x *Options) GetSizeBytes() uint64 {
 	return 0
 }
 
-// Round names a snapshot that a writer has taken. Rounds are ordered by generation, and then by sequence.
+// Round names a snapshot that a writer has taken. Rounds are ordered by generation, and then by sequence. The round of a
+// clone has the generation 0, so that no takeover takes it for the newest one.
 type Round struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Generation uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -761,8 +768,10 @@ type Holding struct {
 	Shortage *Shortage `protobuf:"bytes,30,opt,name=shortage,proto3" json:"shortage,omitempty"`
 	// copied_checkpoint is the ID of the newest snapshot of a checkpoint, once all confirmers have its round.
 	CopiedCheckpoint string `protobuf:"bytes,720,opt,name=copied_checkpoint,json=copiedCheckpoint,proto3" json:"copied_checkpoint,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// clones has an item for each clone that the writer has made, or has failed to make.
+	Clones        []*CloneReport `protobuf:"bytes,1000,rep,name=clones,proto3" json:"clones,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Holding) Reset() {
@@ -935,6 +944,85 @@ func (x *Holding) GetCopiedCheckpoint() string {
 	return ""
 }
 
+func (x *Holding) GetClones() []*CloneReport {
+	if x != nil {
+		return x.Clones
+	}
+	return nil
+}
+
+// CloneReport says how far a writer has come with a clone.
+type CloneReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// problem is empty while the clone can be used.
+	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	// round is set once the clone is sealed.
+	Round *Round `protobuf:"bytes,3,opt,name=round,proto3" json:"round,omitempty"`
+	// lacking names the machines that are up, and whose copies do not have that round yet.
+	Lacking       []string `protobuf:"bytes,4,rep,name=lacking,proto3" json:"lacking,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloneReport) Reset() {
+	*x = CloneReport{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloneReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloneReport) ProtoMessage() {}
+
+func (x *CloneReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloneReport.ProtoReflect.Descriptor instead.
+func (*CloneReport) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CloneReport) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CloneReport) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *CloneReport) GetRound() *Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+func (x *CloneReport) GetLacking() []string {
+	if x != nil {
+		return x.Lacking
+	}
+	return nil
+}
+
 // Shortage says that a volume is full, or soon will be.
 type Shortage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -953,7 +1041,7 @@ type Shortage struct {
 
 func (x *Shortage) Reset() {
 	*x = Shortage{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1053,7 @@ func (x *Shortage) String() string {
 func (*Shortage) ProtoMessage() {}
 
 func (x *Shortage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1066,7 @@ func (x *Shortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortage.ProtoReflect.Descriptor instead.
 func (*Shortage) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Shortage) GetStage() Shortage_Stage {
@@ -1028,7 +1116,7 @@ type Subpath struct {
 
 func (x *Subpath) Reset() {
 	*x = Subpath{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1128,7 @@ func (x *Subpath) String() string {
 func (*Subpath) ProtoMessage() {}
 
 func (x *Subpath) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1141,7 @@ func (x *Subpath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subpath.ProtoReflect.Descriptor instead.
 func (*Subpath) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Subpath) GetPath() string {
@@ -1087,7 +1175,7 @@ type Integrity struct {
 
 func (x *Integrity) Reset() {
 	*x = Integrity{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1187,7 @@ func (x *Integrity) String() string {
 func (*Integrity) ProtoMessage() {}
 
 func (x *Integrity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1200,7 @@ func (x *Integrity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Integrity.ProtoReflect.Descriptor instead.
 func (*Integrity) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Integrity) GetDamage() *Damage {
@@ -1160,7 +1248,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1260,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1273,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Damage) GetFiles() []string {
@@ -1222,14 +1310,16 @@ type Lag struct {
 	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
 	Since   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	// problem says why the last round has failed. It is empty if a round is only slow.
-	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	// first_copy is set while the copy gets all files. Since release 0.6.
+	FirstCopy     *FirstCopy `protobuf:"bytes,4,opt,name=first_copy,json=firstCopy,proto3" json:"first_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1331,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1344,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Lag) GetMachine() string {
@@ -1278,6 +1368,68 @@ func (x *Lag) GetProblem() string {
 	return ""
 }
 
+func (x *Lag) GetFirstCopy() *FirstCopy {
+	if x != nil {
+		return x.FirstCopy
+	}
+	return nil
+}
+
+// FirstCopy is the progress of a transfer of all files. Such a transfer begins again after any break.
+type FirstCopy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// bytes is what the present attempt has sent. It can be some seconds old.
+	Bytes uint64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// attempt begins with 1.
+	Attempt       uint32 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FirstCopy) Reset() {
+	*x = FirstCopy{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FirstCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FirstCopy) ProtoMessage() {}
+
+func (x *FirstCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FirstCopy.ProtoReflect.Descriptor instead.
+func (*FirstCopy) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FirstCopy) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *FirstCopy) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
 // Aside is a directory with the files of a former writer. It is never merged.
 type Aside struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1289,7 +1441,7 @@ type Aside struct {
 
 func (x *Aside) Reset() {
 	*x = Aside{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1453,7 @@ func (x *Aside) String() string {
 func (*Aside) ProtoMessage() {}
 
 func (x *Aside) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1466,7 @@ func (x *Aside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aside.ProtoReflect.Descriptor instead.
 func (*Aside) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Aside) GetPath() string {
@@ -1352,7 +1504,7 @@ type Handover struct {
 
 func (x *Handover) Reset() {
 	*x = Handover{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1516,7 @@ func (x *Handover) String() string {
 func (*Handover) ProtoMessage() {}
 
 func (x *Handover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1529,7 @@ func (x *Handover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handover.ProtoReflect.Descriptor instead.
 func (*Handover) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Handover) GetReason() Handover_Reason {
@@ -1457,14 +1609,16 @@ type Snapshot struct {
 	// initial is true if no app had used the volume yet. The snapshot stands in for checkpoints that are older.
 	Initial bool `protobuf:"varint,722,opt,name=initial,proto3" json:"initial,omitempty"`
 	// of_update is true for the files that an atomic update has replaced.
-	OfUpdate      bool `protobuf:"varint,723,opt,name=of_update,json=ofUpdate,proto3" json:"of_update,omitempty"`
+	OfUpdate bool `protobuf:"varint,723,opt,name=of_update,json=ofUpdate,proto3" json:"of_update,omitempty"`
+	// clone is set if the snapshot gets its files from a job, and not from the volume. Since node version 8.
+	Clone         *Clone `protobuf:"bytes,1000,opt,name=clone,proto3" json:"clone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1630,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1643,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Snapshot) GetId() string {
@@ -1569,6 +1723,69 @@ func (x *Snapshot) GetOfUpdate() bool {
 	return false
 }
 
+func (x *Snapshot) GetClone() *Clone {
+	if x != nil {
+		return x.Clone
+	}
+	return nil
+}
+
+// Clone is a writable directory in the writer's store, at the path of its snapshot. A job builds an earlier state of the
+// volume there, while the apps serve. A handover ends a clone that has no round yet.
+type Clone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin is the round whose files the clone shares at first. Without one, the clone begins empty.
+	Origin *Round `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// sealed is true once the job has asked for the round.
+	Sealed        bool `protobuf:"varint,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Clone) Reset() {
+	*x = Clone{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Clone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Clone) ProtoMessage() {}
+
+func (x *Clone) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Clone.ProtoReflect.Descriptor instead.
+func (*Clone) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Clone) GetOrigin() *Round {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Clone) GetSealed() bool {
+	if x != nil {
+		return x.Sealed
+	}
+	return false
+}
+
 // SnapshotSize is the room that a snapshot takes in the writer's store, after compression.
 type SnapshotSize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1583,7 +1800,7 @@ type SnapshotSize struct {
 
 func (x *SnapshotSize) Reset() {
 	*x = SnapshotSize{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1812,7 @@ func (x *SnapshotSize) String() string {
 func (*SnapshotSize) ProtoMessage() {}
 
 func (x *SnapshotSize) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1825,7 @@ func (x *SnapshotSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSize.ProtoReflect.Descriptor instead.
 func (*SnapshotSize) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SnapshotSize) GetId() string {
@@ -1644,7 +1861,7 @@ type Eviction struct {
 
 func (x *Eviction) Reset() {
 	*x = Eviction{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1873,7 @@ func (x *Eviction) String() string {
 func (*Eviction) ProtoMessage() {}
 
 func (x *Eviction) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1886,7 @@ func (x *Eviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Eviction.ProtoReflect.Descriptor instead.
 func (*Eviction) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Eviction) GetSnapshot() *Snapshot {
@@ -1701,14 +1918,17 @@ type Fill struct {
 	// pass begins with 1. Each further pass copies what has changed in the source.
 	Pass uint32 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
 	// origin is set instead of source for a fork, which has only one pass.
-	Origin        *Origin `protobuf:"bytes,430,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *Origin `protobuf:"bytes,430,opt,name=origin,proto3" json:"origin,omitempty"`
+	// job_id is set instead of source if that job writes the files itself, over those of the origin. Each pass then only
+	// confirms them. Since node version 8.
+	JobId         string `protobuf:"bytes,1000,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1940,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1953,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Fill) GetSource() string {
@@ -1757,6 +1977,68 @@ func (x *Fill) GetOrigin() *Origin {
 	return nil
 }
 
+func (x *Fill) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+// Seed chooses the files with which a job begins to build the state of a backup.
+type Seed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// snapshot_id is that of the backup. If the machines no longer have it, the job begins with the present files.
+	SnapshotId string `protobuf:"bytes,1,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	// empty asks for no files. The job also gets none if the writer's are damaged.
+	Empty         bool `protobuf:"varint,2,opt,name=empty,proto3" json:"empty,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Seed) Reset() {
+	*x = Seed{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Seed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Seed) ProtoMessage() {}
+
+func (x *Seed) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Seed.ProtoReflect.Descriptor instead.
+func (*Seed) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Seed) GetSnapshotId() string {
+	if x != nil {
+		return x.SnapshotId
+	}
+	return ""
+}
+
+func (x *Seed) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
+}
+
 // Origin is another volume in the writer's store. A fork begins as a snapshot of it, and then does not depend on it.
 type Origin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1770,7 +2052,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +2064,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +2077,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Origin) GetId() string {
@@ -1835,13 +2117,15 @@ type StoreFacts struct {
 	Strays []string `protobuf:"bytes,6,rep,name=strays,proto3" json:"strays,omitempty"`
 	// shows_subpaths is true from release 0.4 on.
 	ShowsSubpaths bool `protobuf:"varint,7,opt,name=shows_subpaths,json=showsSubpaths,proto3" json:"shows_subpaths,omitempty"`
+	// makes_clones is true from release 0.6 on.
+	MakesClones   bool `protobuf:"varint,8,opt,name=makes_clones,json=makesClones,proto3" json:"makes_clones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +2137,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +2150,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1918,6 +2202,13 @@ func (x *StoreFacts) GetShowsSubpaths() bool {
 	return false
 }
 
+func (x *StoreFacts) GetMakesClones() bool {
+	if x != nil {
+		return x.MakesClones
+	}
+	return false
+}
+
 type GetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1927,7 +2218,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2230,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2243,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1972,7 +2263,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2275,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2288,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -2017,7 +2308,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2320,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2333,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -2067,7 +2358,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2370,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2383,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -2109,7 +2400,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2121,7 +2412,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2134,7 +2425,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -2183,14 +2474,17 @@ type ProvideRequest struct {
 	// memory_bytes is what the app of a new volume reserves on the writer, for all of its instances.
 	MemoryBytes uint64 `protobuf:"varint,20,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// subpaths are added to those of an existing volume, unless a server or one of its holders is older than release 0.4.
-	Subpaths      []string `protobuf:"bytes,8,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	Subpaths []string `protobuf:"bytes,8,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	// seed is like fill_source, for a job that writes the files itself. It is about the volume of the same name in the
+	// workspace from which the job's is forked. Servers before node version 8 would ignore it, and make an empty volume.
+	Seed          *Seed `protobuf:"bytes,1000,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2496,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2509,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -2281,12 +2575,19 @@ func (x *ProvideRequest) GetSubpaths() []string {
 	return nil
 }
 
+func (x *ProvideRequest) GetSeed() *Seed {
+	if x != nil {
+		return x.Seed
+	}
+	return nil
+}
+
 // TakeSnapshotRequest does not wait for the writer. Only the last few snapshots of each kind are kept.
 type TakeSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// snapshot has id, kind, app and version.
+	// snapshot has id, kind, app, version and clone. A second call with the same id can seal that clone.
 	Snapshot      *Snapshot `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2294,7 +2595,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2607,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2620,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -2356,7 +2657,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2669,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2682,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -2432,7 +2733,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2745,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2758,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -2510,7 +2811,7 @@ type PlanSpreadRequest struct {
 
 func (x *PlanSpreadRequest) Reset() {
 	*x = PlanSpreadRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2823,7 @@ func (x *PlanSpreadRequest) String() string {
 func (*PlanSpreadRequest) ProtoMessage() {}
 
 func (x *PlanSpreadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2836,7 @@ func (x *PlanSpreadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanSpreadRequest.ProtoReflect.Descriptor instead.
 func (*PlanSpreadRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
 }
 
 type PlanSpreadResponse struct {
@@ -2547,7 +2848,7 @@ type PlanSpreadResponse struct {
 
 func (x *PlanSpreadResponse) Reset() {
 	*x = PlanSpreadResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2860,7 @@ func (x *PlanSpreadResponse) String() string {
 func (*PlanSpreadResponse) ProtoMessage() {}
 
 func (x *PlanSpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2873,7 @@ func (x *PlanSpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanSpreadResponse.ProtoReflect.Descriptor instead.
 func (*PlanSpreadResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PlanSpreadResponse) GetMoves() []*MoveRequest {
@@ -2591,7 +2892,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2904,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2917,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -2640,7 +2941,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2953,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2966,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -2709,7 +3010,7 @@ type DeleteSnapshotsRequest struct {
 
 func (x *DeleteSnapshotsRequest) Reset() {
 	*x = DeleteSnapshotsRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +3022,7 @@ func (x *DeleteSnapshotsRequest) String() string {
 func (*DeleteSnapshotsRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +3035,7 @@ func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteSnapshotsRequest) GetProject() string {
@@ -2776,7 +3077,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[32]
+	mi := &file_api_copiespb_copies_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +3089,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[32]
+	mi := &file_api_copiespb_copies_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +3102,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{32}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2831,7 +3132,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[33]
+	mi := &file_api_copiespb_copies_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +3144,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[33]
+	mi := &file_api_copiespb_copies_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3157,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{33}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2898,7 +3199,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[34]
+	mi := &file_api_copiespb_copies_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +3211,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[34]
+	mi := &file_api_copiespb_copies_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3224,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{34}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -3000,7 +3301,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xd7\x06\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x94\a\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -3025,7 +3326,13 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\x12;\n" +
 	"\bsubpaths\x18\x17 \x03(\v2\x18.waypoint.copies.SubpathB\x05\x80\xe1\x18\x80\x01R\bsubpaths\x125\n" +
 	"\bshortage\x18\x1e \x01(\v2\x19.waypoint.copies.ShortageR\bshortage\x12,\n" +
-	"\x11copied_checkpoint\x18\xd0\x05 \x01(\tR\x10copiedCheckpoint\"\xaa\x02\n" +
+	"\x11copied_checkpoint\x18\xd0\x05 \x01(\tR\x10copiedCheckpoint\x12;\n" +
+	"\x06clones\x18\xe8\a \x03(\v2\x1c.waypoint.copies.CloneReportB\x04\x80\xe1\x18@R\x06clones\"\x8c\x01\n" +
+	"\vCloneReport\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
+	"\aproblem\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x12,\n" +
+	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12\x1e\n" +
+	"\alacking\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\alacking\"\xaa\x02\n" +
 	"\bShortage\x125\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x1f.waypoint.copies.Shortage.StageR\x05stage\x12\x19\n" +
 	"\bof_store\x18\x02 \x01(\bR\aofStore\x123\n" +
@@ -3050,11 +3357,16 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x05files\x18\x01 \x03(\tB\x04\x80\xe1\x18\x10R\x05files\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\rR\x04more\x12\x18\n" +
 	"\adiffers\x18\x03 \x01(\bR\adiffers\x12%\n" +
-	"\x0eonly_snapshots\x18\x04 \x01(\bR\ronlySnapshots\"r\n" +
+	"\x0eonly_snapshots\x18\x04 \x01(\bR\ronlySnapshots\"\xad\x01\n" +
 	"\x03Lag\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1f\n" +
-	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"]\n" +
+	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x129\n" +
+	"\n" +
+	"first_copy\x18\x04 \x01(\v2\x1a.waypoint.copies.FirstCopyR\tfirstCopy\";\n" +
+	"\tFirstCopy\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x18\n" +
+	"\aattempt\x18\x02 \x01(\rR\aattempt\"]\n" +
 	"\x05Aside\x12\x19\n" +
 	"\x04path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x129\n" +
 	"\n" +
@@ -3076,7 +3388,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0fREASON_TAKEOVER\x10\x02\x12\x11\n" +
 	"\rREASON_FORCED\x10\x03\x12\x12\n" +
 	"\x0eREASON_RESTORE\x10\x04\x12\x13\n" +
-	"\x0fREASON_RECOVERY\x10\x05\"\x91\x04\n" +
+	"\x0fREASON_RECOVERY\x10\x05\"\xe1\x04\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.waypoint.copies.Snapshot.KindR\x04kind\x12\x10\n" +
@@ -3089,7 +3401,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\rof_checkpoint\x18\xd0\x05 \x01(\bR\fofCheckpoint\x12'\n" +
 	"\vdeployments\x18\xd1\x05 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12\x19\n" +
 	"\ainitial\x18\xd2\x05 \x01(\bR\ainitial\x12\x1c\n" +
-	"\tof_update\x18\xd3\x05 \x01(\bR\bofUpdate\"\x8c\x01\n" +
+	"\tof_update\x18\xd3\x05 \x01(\bR\bofUpdate\x12-\n" +
+	"\x05clone\x18\xe8\a \x01(\v2\x16.waypoint.copies.CloneR\x05clone\"\xad\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
@@ -3097,7 +3410,13 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\vKIND_BACKUP\x10\x03\x12\x11\n" +
 	"\rKIND_TAKEOVER\x10\x04\x12\x11\n" +
 	"\rKIND_SCHEDULE\x10\x05\x12\x10\n" +
-	"\fKIND_REQUEST\x10\x06\"f\n" +
+	"\fKIND_REQUEST\x10\x06\x12\x0e\n" +
+	"\n" +
+	"KIND_CACHE\x10\a\x12\x0f\n" +
+	"\vKIND_STAGED\x10\b\"O\n" +
+	"\x05Clone\x12.\n" +
+	"\x06origin\x18\x01 \x01(\v2\x16.waypoint.copies.RoundR\x06origin\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\bR\x06sealed\"f\n" +
 	"\fSnapshotSize\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -3107,17 +3426,22 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\bsnapshot\x18\x01 \x01(\v2\x19.waypoint.copies.SnapshotR\bsnapshot\x12\x18\n" +
 	"\amachine\x18\x02 \x01(\tR\amachine\x129\n" +
 	"\n" +
-	"evicted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tevictedAt\"d\n" +
+	"evicted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tevictedAt\"|\n" +
 	"\x04Fill\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04pass\x18\x02 \x01(\rR\x04pass\x120\n" +
-	"\x06origin\x18\xae\x03 \x01(\v2\x17.waypoint.copies.OriginR\x06origin\"f\n" +
+	"\x06origin\x18\xae\x03 \x01(\v2\x17.waypoint.copies.OriginR\x06origin\x12\x16\n" +
+	"\x06job_id\x18\xe8\a \x01(\tR\x05jobId\"=\n" +
+	"\x04Seed\x12\x1f\n" +
+	"\vsnapshot_id\x18\x01 \x01(\tR\n" +
+	"snapshotId\x12\x14\n" +
+	"\x05empty\x18\x02 \x01(\bR\x05empty\"f\n" +
 	"\x06Origin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12,\n" +
-	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\xf8\x01\n" +
+	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\x9b\x02\n" +
 	"\n" +
 	"StoreFacts\x12\x16\n" +
 	"\x03key\x18\x01 \x01(\fB\x04\xf8\xe0\x18 R\x03key\x12'\n" +
@@ -3128,7 +3452,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"limitBytes\x12\x1f\n" +
 	"\aproblem\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x12!\n" +
 	"\x06strays\x18\x06 \x03(\tB\t\xf8\xe0\x18\x80\b\x80\xe1\x18@R\x06strays\x12%\n" +
-	"\x0eshows_subpaths\x18\a \x01(\bR\rshowsSubpaths\"\x1c\n" +
+	"\x0eshows_subpaths\x18\a \x01(\bR\rshowsSubpaths\x12!\n" +
+	"\fmakes_clones\x18\b \x01(\bR\vmakesClones\"\x1c\n" +
 	"\n" +
 	"GetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
@@ -3146,7 +3471,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x12confirmers_version\x18\x03 \x01(\x04R\x11confirmersVersion\x12$\n" +
 	"\n" +
 	"confirmers\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"confirmers\"\xc8\x02\n" +
+	"confirmers\"\xf4\x02\n" +
 	"\x0eProvideRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -3157,7 +3482,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\bend_fill\x18\x06 \x01(\bR\aendFill\x12\"\n" +
 	"\tplacement\x18\a \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12!\n" +
 	"\fmemory_bytes\x18\x14 \x01(\x04R\vmemoryBytes\x12!\n" +
-	"\bsubpaths\x18\b \x03(\tB\x05\x80\xe1\x18\x80\x01R\bsubpaths\"\x8e\x01\n" +
+	"\bsubpaths\x18\b \x03(\tB\x05\x80\xe1\x18\x80\x01R\bsubpaths\x12*\n" +
+	"\x04seed\x18\xe8\a \x01(\v2\x15.waypoint.copies.SeedR\x04seed\"\x8e\x01\n" +
 	"\x13TakeSnapshotRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x125\n" +
@@ -3249,7 +3575,7 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),              // 0: waypoint.copies.Volume.Phase
 	(Shortage_Stage)(0),            // 1: waypoint.copies.Shortage.Stage
@@ -3260,117 +3586,127 @@ var file_api_copiespb_copies_proto_goTypes = []any{
 	(*Round)(nil),                  // 6: waypoint.copies.Round
 	(*Holder)(nil),                 // 7: waypoint.copies.Holder
 	(*Holding)(nil),                // 8: waypoint.copies.Holding
-	(*Shortage)(nil),               // 9: waypoint.copies.Shortage
-	(*Subpath)(nil),                // 10: waypoint.copies.Subpath
-	(*Integrity)(nil),              // 11: waypoint.copies.Integrity
-	(*Damage)(nil),                 // 12: waypoint.copies.Damage
-	(*Lag)(nil),                    // 13: waypoint.copies.Lag
-	(*Aside)(nil),                  // 14: waypoint.copies.Aside
-	(*Handover)(nil),               // 15: waypoint.copies.Handover
-	(*Snapshot)(nil),               // 16: waypoint.copies.Snapshot
-	(*SnapshotSize)(nil),           // 17: waypoint.copies.SnapshotSize
-	(*Eviction)(nil),               // 18: waypoint.copies.Eviction
-	(*Fill)(nil),                   // 19: waypoint.copies.Fill
-	(*Origin)(nil),                 // 20: waypoint.copies.Origin
-	(*StoreFacts)(nil),             // 21: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),             // 22: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),         // 23: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),          // 24: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),         // 25: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),   // 26: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),         // 27: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),    // 28: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),          // 29: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),            // 30: waypoint.copies.MoveRequest
-	(*PlanSpreadRequest)(nil),      // 31: waypoint.copies.PlanSpreadRequest
-	(*PlanSpreadResponse)(nil),     // 32: waypoint.copies.PlanSpreadResponse
-	(*MoveResponse)(nil),           // 33: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),         // 34: waypoint.copies.RestoreRequest
-	(*DeleteSnapshotsRequest)(nil), // 35: waypoint.copies.DeleteSnapshotsRequest
-	(*RemoveRequest)(nil),          // 36: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),            // 37: waypoint.copies.ListRequest
-	(*ListResponse)(nil),           // 38: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil),  // 39: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),     // 40: waypoint.deployment.Fence
+	(*CloneReport)(nil),            // 9: waypoint.copies.CloneReport
+	(*Shortage)(nil),               // 10: waypoint.copies.Shortage
+	(*Subpath)(nil),                // 11: waypoint.copies.Subpath
+	(*Integrity)(nil),              // 12: waypoint.copies.Integrity
+	(*Damage)(nil),                 // 13: waypoint.copies.Damage
+	(*Lag)(nil),                    // 14: waypoint.copies.Lag
+	(*FirstCopy)(nil),              // 15: waypoint.copies.FirstCopy
+	(*Aside)(nil),                  // 16: waypoint.copies.Aside
+	(*Handover)(nil),               // 17: waypoint.copies.Handover
+	(*Snapshot)(nil),               // 18: waypoint.copies.Snapshot
+	(*Clone)(nil),                  // 19: waypoint.copies.Clone
+	(*SnapshotSize)(nil),           // 20: waypoint.copies.SnapshotSize
+	(*Eviction)(nil),               // 21: waypoint.copies.Eviction
+	(*Fill)(nil),                   // 22: waypoint.copies.Fill
+	(*Seed)(nil),                   // 23: waypoint.copies.Seed
+	(*Origin)(nil),                 // 24: waypoint.copies.Origin
+	(*StoreFacts)(nil),             // 25: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),             // 26: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),         // 27: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),          // 28: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),         // 29: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),   // 30: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),         // 31: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),    // 32: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),          // 33: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),            // 34: waypoint.copies.MoveRequest
+	(*PlanSpreadRequest)(nil),      // 35: waypoint.copies.PlanSpreadRequest
+	(*PlanSpreadResponse)(nil),     // 36: waypoint.copies.PlanSpreadResponse
+	(*MoveResponse)(nil),           // 37: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),         // 38: waypoint.copies.RestoreRequest
+	(*DeleteSnapshotsRequest)(nil), // 39: waypoint.copies.DeleteSnapshotsRequest
+	(*RemoveRequest)(nil),          // 40: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),            // 41: waypoint.copies.ListRequest
+	(*ListResponse)(nil),           // 42: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil),  // 43: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),     // 44: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	5,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	39, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	43, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	39, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	43, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	6,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	7,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
-	15, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
-	16, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
-	18, // 8: waypoint.copies.Volume.evictions:type_name -> waypoint.copies.Eviction
-	19, // 9: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
+	17, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
+	18, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
+	21, // 8: waypoint.copies.Volume.evictions:type_name -> waypoint.copies.Eviction
+	22, // 9: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
 	8,  // 10: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
 	6,  // 11: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
-	14, // 12: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
-	11, // 13: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
+	16, // 12: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
+	12, // 13: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
 	6,  // 14: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
-	13, // 15: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	16, // 16: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	17, // 17: waypoint.copies.Holding.snapshot_sizes:type_name -> waypoint.copies.SnapshotSize
-	10, // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
-	9,  // 19: waypoint.copies.Holding.shortage:type_name -> waypoint.copies.Shortage
-	1,  // 20: waypoint.copies.Shortage.stage:type_name -> waypoint.copies.Shortage.Stage
-	39, // 21: waypoint.copies.Shortage.full_at:type_name -> google.protobuf.Timestamp
-	12, // 22: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
-	12, // 23: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	39, // 24: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	39, // 25: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	2,  // 26: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	39, // 27: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	6,  // 28: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	3,  // 29: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	6,  // 30: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	39, // 31: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	16, // 32: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
-	39, // 33: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
-	20, // 34: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	6,  // 35: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	4,  // 36: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	8,  // 37: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	40, // 38: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	5,  // 39: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	40, // 40: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	16, // 41: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	40, // 42: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	30, // 43: waypoint.copies.PlanSpreadResponse.moves:type_name -> waypoint.copies.MoveRequest
-	4,  // 44: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	4,  // 45: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	22, // 46: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	37, // 47: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	30, // 48: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	31, // 49: waypoint.copies.CopiesService.PlanSpread:input_type -> waypoint.copies.PlanSpreadRequest
-	34, // 50: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	35, // 51: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
-	36, // 52: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	27, // 53: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	28, // 54: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	29, // 55: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	22, // 56: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	24, // 57: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	26, // 58: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	23, // 59: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	38, // 60: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	33, // 61: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	32, // 62: waypoint.copies.CopiesService.PlanSpread:output_type -> waypoint.copies.PlanSpreadResponse
-	23, // 63: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	23, // 64: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
-	23, // 65: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	23, // 66: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	23, // 67: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	23, // 68: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	23, // 69: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	25, // 70: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	23, // 71: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	59, // [59:72] is the sub-list for method output_type
-	46, // [46:59] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	14, // 15: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	18, // 16: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	20, // 17: waypoint.copies.Holding.snapshot_sizes:type_name -> waypoint.copies.SnapshotSize
+	11, // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
+	10, // 19: waypoint.copies.Holding.shortage:type_name -> waypoint.copies.Shortage
+	9,  // 20: waypoint.copies.Holding.clones:type_name -> waypoint.copies.CloneReport
+	6,  // 21: waypoint.copies.CloneReport.round:type_name -> waypoint.copies.Round
+	1,  // 22: waypoint.copies.Shortage.stage:type_name -> waypoint.copies.Shortage.Stage
+	43, // 23: waypoint.copies.Shortage.full_at:type_name -> google.protobuf.Timestamp
+	13, // 24: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	13, // 25: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	43, // 26: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	15, // 27: waypoint.copies.Lag.first_copy:type_name -> waypoint.copies.FirstCopy
+	43, // 28: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	2,  // 29: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	43, // 30: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 31: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	3,  // 32: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	6,  // 33: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	43, // 34: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	19, // 35: waypoint.copies.Snapshot.clone:type_name -> waypoint.copies.Clone
+	6,  // 36: waypoint.copies.Clone.origin:type_name -> waypoint.copies.Round
+	18, // 37: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
+	43, // 38: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
+	24, // 39: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	6,  // 40: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	4,  // 41: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	8,  // 42: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	44, // 43: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 44: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	23, // 45: waypoint.copies.ProvideRequest.seed:type_name -> waypoint.copies.Seed
+	44, // 46: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	18, // 47: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	44, // 48: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	34, // 49: waypoint.copies.PlanSpreadResponse.moves:type_name -> waypoint.copies.MoveRequest
+	4,  // 50: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	4,  // 51: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	26, // 52: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	41, // 53: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	34, // 54: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	35, // 55: waypoint.copies.CopiesService.PlanSpread:input_type -> waypoint.copies.PlanSpreadRequest
+	38, // 56: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	39, // 57: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
+	40, // 58: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	31, // 59: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	32, // 60: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	33, // 61: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	26, // 62: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	28, // 63: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	30, // 64: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	27, // 65: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	42, // 66: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	37, // 67: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	36, // 68: waypoint.copies.CopiesService.PlanSpread:output_type -> waypoint.copies.PlanSpreadResponse
+	27, // 69: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	27, // 70: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
+	27, // 71: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	27, // 72: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	27, // 73: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	27, // 74: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	27, // 75: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	29, // 76: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	27, // 77: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	65, // [65:78] is the sub-list for method output_type
+	52, // [52:65] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -3384,7 +3720,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   35,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,8 +49,8 @@ type CopiesServiceClient interface {
 	Move(ctx context.Context, in *MoveRequest, opts ...grpc.CallOption) (*MoveResponse, error)
 	// PlanSpread returns the moves that spread the writers over the machines. It exists since release 0.4.
 	PlanSpread(ctx context.Context, in *PlanSpreadRequest, opts ...grpc.CallOption) (*PlanSpreadResponse, error)
-	// Restore is for users, for the job that holds the workspace for an atomic update, and for a job
-	// that takes a waypoint.deployment.WayBack.
+	// Restore is for users, for the job that holds the workspace for an atomic update, for a job
+	// that takes a waypoint.deployment.WayBack, and for a restore that installs its own clone.
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	DeleteSnapshots(ctx context.Context, in *DeleteSnapshotsRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
@@ -211,8 +211,8 @@ type CopiesServiceServer interface {
 	Move(context.Context, *MoveRequest) (*MoveResponse, error)
 	// PlanSpread returns the moves that spread the writers over the machines. It exists since release 0.4.
 	PlanSpread(context.Context, *PlanSpreadRequest) (*PlanSpreadResponse, error)
-	// Restore is for users, for the job that holds the workspace for an atomic update, and for a job
-	// that takes a waypoint.deployment.WayBack.
+	// Restore is for users, for the job that holds the workspace for an atomic update, for a job
+	// that takes a waypoint.deployment.WayBack, and for a restore that installs its own clone.
 	Restore(context.Context, *RestoreRequest) (*VolumeResponse, error)
 	DeleteSnapshots(context.Context, *DeleteSnapshotsRequest) (*VolumeResponse, error)
 	Remove(context.Context, *RemoveRequest) (*VolumeResponse, error)

@@ -82,6 +82,8 @@ func (v *Volume) DescribeCopies(now time.Time, span func(time.Duration) string) 
 			machine += " (leaving)"
 		case v.Damage(machine) != nil:
 			machine += " (damaged)"
+		case lag.GetFirstCopy() != nil && v.Bytes() > 0:
+			machine += fmt.Sprintf(" (first copy, %d%%)", min(100*lag.GetFirstCopy().GetBytes()/v.Bytes(), 99))
 		case lag != nil:
 			machine += " (" + span(max(now.Sub(lag.GetSince().AsTime()), time.Second)) + " behind)"
 		case !slices.Contains(v.GetConfirmers(), machine):

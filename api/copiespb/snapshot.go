@@ -4,7 +4,7 @@ package copiespb
 // has the files that a user has replaced, and that user was promised a way back.
 func (s *Snapshot) IsEvictable() bool {
 	switch s.GetKind() {
-	case Snapshot_KIND_DEPLOYMENT, Snapshot_KIND_TAKEOVER, Snapshot_KIND_SCHEDULE, Snapshot_KIND_REQUEST:
+	case Snapshot_KIND_DEPLOYMENT, Snapshot_KIND_TAKEOVER, Snapshot_KIND_SCHEDULE, Snapshot_KIND_REQUEST, Snapshot_KIND_CACHE:
 		return s.GetRound() != nil
 	}
 	return s.GetOfUpdate() && s.GetRound() != nil
@@ -45,5 +45,45 @@ func (v *Volume) InitialSnapshot() *Snapshot {
 // HasServed reports whether a snapshot is a backup: it is kept, and its files are those that visitors have seen. The
 // files that an atomic update has replaced are those of a version that has failed, or those of the update's checkpoint.
 func (s *Snapshot) HasServed() bool {
-	return s.GetRound() != nil && s.GetKind() != Snapshot_KIND_BACKUP && !s.GetOfUpdate()
+	return s.IsListed() && !s.GetOfUpdate()
+}
+
+// IsListed reports whether users know a snapshot, and can return to it. The others only serve jobs.
+func (s *Snapshot) IsListed() bool {
+	switch s.GetKind() {
+	case Snapshot_KIND_BACKUP, Snapshot_KIND_CACHE, Snapshot_KIND_STAGED:
+		return false
+	}
+	return s.GetRound() != nil
+}
+
+// IsOpenClone reports whether a snapshot is still a writable directory.
+func (s *Snapshot) IsOpenClone() bool { return s.GetClone() != nil && s.GetRound() == nil }
+
+// Snapshot returns the snapshot with an ID, or nil.
+func (v *Volume) Snapshot(id string) *Snapshot {
+	for _, s := range v.GetSnapshots() {
+		if s.GetId() == id {
+			return s
+		}
+	}
+	return nil
+}
+
+// CloneReport returns what the writer has said about the clone with an ID, or nil.
+func (v *Volume) CloneReport(id string) *CloneReport {
+	for _, report := range v.Holder(v.GetWriter()).GetHolding().GetClones() {
+		if report.GetId() == id {
+			return report
+		}
+	}
+	return nil
+}
+
+// OriginFor returns which of the volume's files a seed stands for, or nil for none.
+func (v *Volume) OriginFor(seed *Seed) *Origin {
+	if seed.GetEmpty() || v.Damage(v.GetWriter()) != nil {
+		return nil
+	}
+	return &Origin{Id: v.GetId(), Generation: v.GetGeneration(), Round: v.Snapshot(seed.GetSnapshotId()).GetRound()}
 }

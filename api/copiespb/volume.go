@@ -21,6 +21,9 @@ func Path(id string) string { return Dir + "/" + id }
 // SnapshotPath returns where the writer shows a snapshot of a volume, read-only.
 func SnapshotPath(id, snapshotID string) string { return Path(id) + "." + snapshotID }
 
+// FillID takes the place of a snapshot's ID in the path at which a job fills a new volume.
+const FillID = "fill"
+
 // MaxSubpaths is how many subpaths a volume can have.
 const MaxSubpaths = 128
 

@@ -63,3 +63,8 @@ func (x *Backups) IsUnbroken(status *Status) bool {
 	failedOver := status.With(Role_ROLE_PRIMARY).GetTimeline() > x.GetTimeline()
 	return x.GetFullAt() != nil && x.GetStatus().UnresolvedFailure() == nil && !failedOver
 }
+
+// IsStopped reports whether a restore has replaced a database, and nobody has needed it under its new name since.
+func (x *Database) IsStopped() bool {
+	return x.IsFormer() && x.GetKeptFor() != "" && x.GetRename().GetPending()
+}

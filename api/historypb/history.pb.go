@@ -402,6 +402,7 @@ type Listing struct {
 	Checkpoints   []*checkpointpb.Checkpoint `protobuf:"bytes,1,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
 	NextPageToken string                     `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty, because the command prints all pages; release 0.4 has printed this field
 	Backups       []*Backup                  `protobuf:"bytes,3,rep,name=backups,proto3" json:"backups,omitempty"`
+	Journal       *journalpb.Timeline        `protobuf:"bytes,4,opt,name=journal,proto3" json:"journal,omitempty"` // unset if the journal cannot be read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +454,13 @@ func (x *Listing) GetNextPageToken() string {
 func (x *Listing) GetBackups() []*Backup {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+func (x *Listing) GetJournal() *journalpb.Timeline {
+	if x != nil {
+		return x.Journal
 	}
 	return nil
 }
@@ -913,7 +921,7 @@ var File_api_historypb_history_proto protoreflect.FileDescriptor
 
 const file_api_historypb_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x04\n" +
+	"\x1bapi/historypb/history.proto\x12\x10waypoint.history\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1bapi/journalpb/service.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12/\n" +
@@ -947,11 +955,12 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"j\n" +
 	"\fListResponse\x122\n" +
 	"\abackups\x18\x01 \x03(\v2\x18.waypoint.history.BackupR\abackups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa8\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xde\x01\n" +
 	"\aListing\x12A\n" +
 	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\"\xb8\x04\n" +
+	"\abackups\x18\x03 \x03(\v2\x18.waypoint.history.BackupR\abackups\x124\n" +
+	"\ajournal\x18\x04 \x01(\v2\x1a.waypoint.journal.TimelineR\ajournal\"\xb8\x04\n" +
 	"\vPlanRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x0e\n" +
@@ -1030,8 +1039,9 @@ var file_api_historypb_history_proto_goTypes = []any{
 	(backuppb.Reason)(0),            // 9: waypoint.backup.Reason
 	(*checkpointpb.App)(nil),        // 10: waypoint.checkpoint.App
 	(*checkpointpb.Checkpoint)(nil), // 11: waypoint.checkpoint.Checkpoint
-	(*jobpb.Spec)(nil),              // 12: waypoint.job.Spec
-	(*journalpb.Point)(nil),         // 13: waypoint.journal.Point
+	(*journalpb.Timeline)(nil),      // 12: waypoint.journal.Timeline
+	(*jobpb.Spec)(nil),              // 13: waypoint.job.Spec
+	(*journalpb.Point)(nil),         // 14: waypoint.journal.Point
 }
 var file_api_historypb_history_proto_depIdxs = []int32{
 	8,  // 0: waypoint.history.Backup.taken_at:type_name -> google.protobuf.Timestamp
@@ -1044,22 +1054,23 @@ var file_api_historypb_history_proto_depIdxs = []int32{
 	0,  // 7: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
 	11, // 8: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
 	0,  // 9: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
-	8,  // 10: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
-	0,  // 11: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
-	8,  // 12: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
-	12, // 13: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
-	13, // 14: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
-	8,  // 15: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
-	6,  // 16: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
-	2,  // 17: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
-	5,  // 18: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
-	3,  // 19: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
-	6,  // 20: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	12, // 10: waypoint.history.Listing.journal:type_name -> waypoint.journal.Timeline
+	8,  // 11: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 12: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
+	8,  // 13: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
+	13, // 14: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
+	14, // 15: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
+	8,  // 16: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
+	6,  // 17: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
+	2,  // 18: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
+	5,  // 19: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
+	3,  // 20: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
+	6,  // 21: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
+	20, // [20:22] is the sub-list for method output_type
+	18, // [18:20] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_api_historypb_history_proto_init() }

@@ -1974,7 +1974,8 @@ type Job struct {
 	Confined          bool                   `protobuf:"varint,560,opt,name=confined,proto3" json:"confined,omitempty"`       // a token that is limited to projects or workspaces has caused it; since node version 6
 	// tested_workspace is set in the fork of a rehearsal or a test, whose source decides who may see the job. Since node
 	// version 7.
-	TestedWorkspace string `protobuf:"bytes,900,opt,name=tested_workspace,json=testedWorkspace,proto3" json:"tested_workspace,omitempty"`
+	TestedWorkspace string                 `protobuf:"bytes,900,opt,name=tested_workspace,json=testedWorkspace,proto3" json:"tested_workspace,omitempty"`
+	ProgressedAt    *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=progressed_at,json=progressedAt,proto3" json:"progressed_at,omitempty"` // when a stage has last changed; since node version 8
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2182,6 +2183,13 @@ func (x *Job) GetTestedWorkspace() string {
 		return x.TestedWorkspace
 	}
 	return ""
+}
+
+func (x *Job) GetProgressedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ProgressedAt
+	}
+	return nil
 }
 
 // Report is what an init job has found out about a project. Its lists have sentences, unless they say otherwise.
@@ -3243,7 +3251,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
-	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xc2\a\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\x84\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -3275,7 +3283,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\x12\x19\n" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\x12\x1b\n" +
 	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\x12*\n" +
-	"\x10tested_workspace\x18\x84\a \x01(\tR\x0ftestedWorkspace\"\xd4\x02\n" +
+	"\x10tested_workspace\x18\x84\a \x01(\tR\x0ftestedWorkspace\x12@\n" +
+	"\rprogressed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fprogressedAt\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +
@@ -3516,30 +3525,31 @@ var file_api_jobpb_job_proto_depIdxs = []int32{
 	23, // 38: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
 	44, // 39: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
 	21, // 40: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	22, // 41: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	39, // 42: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 43: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	20, // 44: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	20, // 45: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 46: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	20, // 47: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	20, // 48: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	20, // 49: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	25, // 50: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	27, // 51: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	29, // 52: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	31, // 53: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	33, // 54: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	26, // 55: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	28, // 56: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	30, // 57: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	32, // 58: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	34, // 59: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	55, // [55:60] is the sub-list for method output_type
-	50, // [50:55] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	39, // 41: waypoint.job.Job.progressed_at:type_name -> google.protobuf.Timestamp
+	22, // 42: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	39, // 43: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 44: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	20, // 45: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	20, // 46: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 47: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	20, // 48: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	20, // 49: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	20, // 50: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	25, // 51: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	27, // 52: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	29, // 53: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	31, // 54: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	33, // 55: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	26, // 56: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	28, // 57: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	30, // 58: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	32, // 59: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	34, // 60: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	56, // [56:61] is the sub-list for method output_type
+	51, // [51:56] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }

@@ -56,6 +56,11 @@ func (x *Spec) ServesFilesBesideApps() bool { return x.has(servesFiles | sharesW
 // OccupiesSlot reports whether the job counts against the slots of its runner while it runs.
 func (x *Spec) OccupiesSlot() bool { return !x.SavesCheckpoint() && !x.ServesFilesBesideApps() }
 
+// TransfersData reports whether the job spends its time on the data of a backup, which can take hours.
+func (x *Spec) TransfersData() bool {
+	return x.RestoreMode() != NoRestore || x.AboutVolume() || x.GetOperation() == Operation_OPERATION_DATABASE_RESTORE
+}
+
 // Writes reports whether the user may change files.
 func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRITE }
 

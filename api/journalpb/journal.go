@@ -1,6 +1,9 @@
 package journalpb
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Volume returns the volume with a name, or nil.
 func (x *Entry) Volume(name string) *Volume {
@@ -39,4 +42,14 @@ func (x *Point) JoinOf(volume string) *Join {
 		}
 	}
 	return nil
+}
+
+// IsGone reports whether the path does not exist in a version, which may be nil.
+func (x *Version) IsGone() bool {
+	return x.GetKind() == PathChange_KIND_DELETED || x.GetKind() == PathChange_KIND_MOVED_AWAY
+}
+
+// Verb returns a text such as "moved away".
+func (x *Version) Verb() string {
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(x.GetKind().String(), "KIND_")), "_", " ")
 }

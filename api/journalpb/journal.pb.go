@@ -27,6 +27,65 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type PathChange_Kind int32
+
+const (
+	PathChange_KIND_UNSPECIFIED PathChange_Kind = 0
+	PathChange_KIND_CREATED     PathChange_Kind = 1
+	PathChange_KIND_CHANGED     PathChange_Kind = 2
+	PathChange_KIND_DELETED     PathChange_Kind = 3
+	// If these two are about a directory, its files are not listed.
+	PathChange_KIND_MOVED_HERE PathChange_Kind = 4
+	PathChange_KIND_MOVED_AWAY PathChange_Kind = 5
+)
+
+// Enum value maps for PathChange_Kind.
+var (
+	PathChange_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_CREATED",
+		2: "KIND_CHANGED",
+		3: "KIND_DELETED",
+		4: "KIND_MOVED_HERE",
+		5: "KIND_MOVED_AWAY",
+	}
+	PathChange_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_CREATED":     1,
+		"KIND_CHANGED":     2,
+		"KIND_DELETED":     3,
+		"KIND_MOVED_HERE":  4,
+		"KIND_MOVED_AWAY":  5,
+	}
+)
+
+func (x PathChange_Kind) Enum() *PathChange_Kind {
+	p := new(PathChange_Kind)
+	*p = x
+	return p
+}
+
+func (x PathChange_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PathChange_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_journalpb_journal_proto_enumTypes[0].Descriptor()
+}
+
+func (PathChange_Kind) Type() protoreflect.EnumType {
+	return &file_api_journalpb_journal_proto_enumTypes[0]
+}
+
+func (x PathChange_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PathChange_Kind.Descriptor instead.
+func (PathChange_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{3, 0}
+}
+
 // Entry describes one object of a journal. That object also has the stream of each volume whose round has changed.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -46,7 +105,9 @@ type Entry struct {
 	Gap      string                 `protobuf:"bytes,7,opt,name=gap,proto3" json:"gap,omitempty"`
 	GapSince *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=gap_since,json=gapSince,proto3" json:"gap_since,omitempty"`
 	// outline_id names the outline with the entry's versions and parts. It is empty if a backup has them, or nothing does.
-	OutlineId     string `protobuf:"bytes,9,opt,name=outline_id,json=outlineId,proto3" json:"outline_id,omitempty"`
+	OutlineId string `protobuf:"bytes,9,opt,name=outline_id,json=outlineId,proto3" json:"outline_id,omitempty"`
+	// summaries is the only field of an index. Since release 0.6.
+	Summaries     []*Summary `protobuf:"bytes,10,rep,name=summaries,proto3" json:"summaries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -144,6 +205,232 @@ func (x *Entry) GetOutlineId() string {
 	return ""
 }
 
+func (x *Entry) GetSummaries() []*Summary {
+	if x != nil {
+		return x.Summaries
+	}
+	return nil
+}
+
+// Summary says what an entry has changed.
+type Summary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// entry is the name of the entry. The next three fields are its own.
+	Entry         string                 `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
+	Parent        string                 `protobuf:"bytes,2,opt,name=parent,proto3" json:"parent,omitempty"`
+	Gap           string                 `protobuf:"bytes,3,opt,name=gap,proto3" json:"gap,omitempty"`
+	GapSince      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=gap_since,json=gapSince,proto3" json:"gap_since,omitempty"`
+	Volumes       []*Changes             `protobuf:"bytes,5,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Summary) Reset() {
+	*x = Summary{}
+	mi := &file_api_journalpb_journal_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Summary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Summary) ProtoMessage() {}
+
+func (x *Summary) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_journal_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Summary.ProtoReflect.Descriptor instead.
+func (*Summary) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Summary) GetEntry() string {
+	if x != nil {
+		return x.Entry
+	}
+	return ""
+}
+
+func (x *Summary) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *Summary) GetGap() string {
+	if x != nil {
+		return x.Gap
+	}
+	return ""
+}
+
+func (x *Summary) GetGapSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.GapSince
+	}
+	return nil
+}
+
+func (x *Summary) GetVolumes() []*Changes {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// Changes lists the files of a volume that differ from the entry before.
+type Changes struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// These count files, without directories.
+	Created uint64        `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
+	Changed uint64        `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	Deleted uint64        `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Paths   []*PathChange `protobuf:"bytes,5,rep,name=paths,proto3" json:"paths,omitempty"`
+	// more_below is the directory that has all paths which are not listed, or "." for the top. It is empty if all are.
+	MoreBelow     []byte `protobuf:"bytes,6,opt,name=more_below,json=moreBelow,proto3" json:"more_below,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Changes) Reset() {
+	*x = Changes{}
+	mi := &file_api_journalpb_journal_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Changes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Changes) ProtoMessage() {}
+
+func (x *Changes) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_journal_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Changes.ProtoReflect.Descriptor instead.
+func (*Changes) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Changes) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *Changes) GetCreated() uint64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Changes) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *Changes) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *Changes) GetPaths() []*PathChange {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Changes) GetMoreBelow() []byte {
+	if x != nil {
+		return x.MoreBelow
+	}
+	return nil
+}
+
+// PathChange says what has happened at a path.
+type PathChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path is relative to the volume. It need not be UTF-8.
+	Path          []byte          `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Kind          PathChange_Kind `protobuf:"varint,2,opt,name=kind,proto3,enum=waypoint.journal.PathChange_Kind" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PathChange) Reset() {
+	*x = PathChange{}
+	mi := &file_api_journalpb_journal_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PathChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PathChange) ProtoMessage() {}
+
+func (x *PathChange) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_journal_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PathChange.ProtoReflect.Descriptor instead.
+func (*PathChange) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PathChange) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *PathChange) GetKind() PathChange_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return PathChange_KIND_UNSPECIFIED
+}
+
 // Volume is the change of a volume with copies from one entry to the next.
 type Volume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -159,7 +446,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[1]
+	mi := &file_api_journalpb_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -171,7 +458,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[1]
+	mi := &file_api_journalpb_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -184,7 +471,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{1}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Volume) GetId() string {
@@ -230,7 +517,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[2]
+	mi := &file_api_journalpb_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -242,7 +529,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[2]
+	mi := &file_api_journalpb_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -255,7 +542,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{2}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Position) GetDatabaseId() string {
@@ -306,7 +593,7 @@ type Base struct {
 
 func (x *Base) Reset() {
 	*x = Base{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[3]
+	mi := &file_api_journalpb_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +605,7 @@ func (x *Base) String() string {
 func (*Base) ProtoMessage() {}
 
 func (x *Base) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[3]
+	mi := &file_api_journalpb_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +618,7 @@ func (x *Base) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Base.ProtoReflect.Descriptor instead.
 func (*Base) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{3}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Base) GetFolder() string {
@@ -375,7 +662,7 @@ type Point struct {
 
 func (x *Point) Reset() {
 	*x = Point{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[4]
+	mi := &file_api_journalpb_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +674,7 @@ func (x *Point) String() string {
 func (*Point) ProtoMessage() {}
 
 func (x *Point) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[4]
+	mi := &file_api_journalpb_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +687,7 @@ func (x *Point) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Point.ProtoReflect.Descriptor instead.
 func (*Point) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{4}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Point) GetBaseId() string {
@@ -464,7 +751,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	mi := &file_api_journalpb_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +763,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[5]
+	mi := &file_api_journalpb_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +776,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{5}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Join) GetId() string {
@@ -529,7 +816,7 @@ type Trouble struct {
 
 func (x *Trouble) Reset() {
 	*x = Trouble{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[6]
+	mi := &file_api_journalpb_journal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +828,7 @@ func (x *Trouble) String() string {
 func (*Trouble) ProtoMessage() {}
 
 func (x *Trouble) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[6]
+	mi := &file_api_journalpb_journal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +841,7 @@ func (x *Trouble) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trouble.ProtoReflect.Descriptor instead.
 func (*Trouble) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{6}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Trouble) GetProject() string {
@@ -605,7 +892,7 @@ type Uploads struct {
 
 func (x *Uploads) Reset() {
 	*x = Uploads{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[7]
+	mi := &file_api_journalpb_journal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +904,7 @@ func (x *Uploads) String() string {
 func (*Uploads) ProtoMessage() {}
 
 func (x *Uploads) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[7]
+	mi := &file_api_journalpb_journal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +917,7 @@ func (x *Uploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Uploads.ProtoReflect.Descriptor instead.
 func (*Uploads) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{7}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Uploads) GetDay() *timestamppb.Timestamp {
@@ -670,7 +957,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_api_journalpb_journal_proto_msgTypes[8]
+	mi := &file_api_journalpb_journal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +969,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_journalpb_journal_proto_msgTypes[8]
+	mi := &file_api_journalpb_journal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +982,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{8}
+	return file_api_journalpb_journal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Progress) GetProject() string {
@@ -730,7 +1017,7 @@ var File_api_journalpb_journal_proto protoreflect.FileDescriptor
 
 const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x03\n" +
+	"\x1bapi/journalpb/journal.proto\x12\x10waypoint.journal\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\x03\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05chain\x18\x02 \x01(\x04R\x05chain\x12J\n" +
@@ -741,10 +1028,37 @@ const file_api_journalpb_journal_proto_rawDesc = "" +
 	"\x03gap\x18\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x127\n" +
 	"\tgap_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bgapSince\x12\x1d\n" +
 	"\n" +
-	"outline_id\x18\t \x01(\tR\toutlineId\x1a>\n" +
+	"outline_id\x18\t \x01(\tR\toutlineId\x127\n" +
+	"\tsummaries\x18\n" +
+	" \x03(\v2\x19.waypoint.journal.SummaryR\tsummaries\x1a>\n" +
 	"\x10DeploymentsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\x01\n" +
+	"\aSummary\x12\x14\n" +
+	"\x05entry\x18\x01 \x01(\tR\x05entry\x12\x16\n" +
+	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x17\n" +
+	"\x03gap\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x127\n" +
+	"\tgap_since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bgapSince\x123\n" +
+	"\avolumes\x18\x05 \x03(\v2\x19.waypoint.journal.ChangesR\avolumes\"\xc2\x01\n" +
+	"\aChanges\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x18\n" +
+	"\acreated\x18\x02 \x01(\x04R\acreated\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\x04R\achanged\x12\x18\n" +
+	"\adeleted\x18\x04 \x01(\x04R\adeleted\x122\n" +
+	"\x05paths\x18\x05 \x03(\v2\x1c.waypoint.journal.PathChangeR\x05paths\x12\x1d\n" +
+	"\n" +
+	"more_below\x18\x06 \x01(\fR\tmoreBelow\"\xd5\x01\n" +
+	"\n" +
+	"PathChange\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x125\n" +
+	"\x04kind\x18\x02 \x01(\x0e2!.waypoint.journal.PathChange.KindR\x04kind\"|\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fKIND_CREATED\x10\x01\x12\x10\n" +
+	"\fKIND_CHANGED\x10\x02\x12\x10\n" +
+	"\fKIND_DELETED\x10\x03\x12\x13\n" +
+	"\x0fKIND_MOVED_HERE\x10\x04\x12\x13\n" +
+	"\x0fKIND_MOVED_AWAY\x10\x05\"\x8a\x01\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +
@@ -803,41 +1117,51 @@ func file_api_journalpb_journal_proto_rawDescGZIP() []byte {
 	return file_api_journalpb_journal_proto_rawDescData
 }
 
-var file_api_journalpb_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_api_journalpb_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_journalpb_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_api_journalpb_journal_proto_goTypes = []any{
-	(*Entry)(nil),                 // 0: waypoint.journal.Entry
-	(*Volume)(nil),                // 1: waypoint.journal.Volume
-	(*Position)(nil),              // 2: waypoint.journal.Position
-	(*Base)(nil),                  // 3: waypoint.journal.Base
-	(*Point)(nil),                 // 4: waypoint.journal.Point
-	(*Join)(nil),                  // 5: waypoint.journal.Join
-	(*Trouble)(nil),               // 6: waypoint.journal.Trouble
-	(*Uploads)(nil),               // 7: waypoint.journal.Uploads
-	(*Progress)(nil),              // 8: waypoint.journal.Progress
-	nil,                           // 9: waypoint.journal.Entry.DeploymentsEntry
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-	(*copiespb.Round)(nil),        // 11: waypoint.copies.Round
+	(PathChange_Kind)(0),          // 0: waypoint.journal.PathChange.Kind
+	(*Entry)(nil),                 // 1: waypoint.journal.Entry
+	(*Summary)(nil),               // 2: waypoint.journal.Summary
+	(*Changes)(nil),               // 3: waypoint.journal.Changes
+	(*PathChange)(nil),            // 4: waypoint.journal.PathChange
+	(*Volume)(nil),                // 5: waypoint.journal.Volume
+	(*Position)(nil),              // 6: waypoint.journal.Position
+	(*Base)(nil),                  // 7: waypoint.journal.Base
+	(*Point)(nil),                 // 8: waypoint.journal.Point
+	(*Join)(nil),                  // 9: waypoint.journal.Join
+	(*Trouble)(nil),               // 10: waypoint.journal.Trouble
+	(*Uploads)(nil),               // 11: waypoint.journal.Uploads
+	(*Progress)(nil),              // 12: waypoint.journal.Progress
+	nil,                           // 13: waypoint.journal.Entry.DeploymentsEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*copiespb.Round)(nil),        // 15: waypoint.copies.Round
 }
 var file_api_journalpb_journal_proto_depIdxs = []int32{
-	9,  // 0: waypoint.journal.Entry.deployments:type_name -> waypoint.journal.Entry.DeploymentsEntry
-	1,  // 1: waypoint.journal.Entry.volumes:type_name -> waypoint.journal.Volume
-	2,  // 2: waypoint.journal.Entry.databases:type_name -> waypoint.journal.Position
-	10, // 3: waypoint.journal.Entry.gap_since:type_name -> google.protobuf.Timestamp
-	11, // 4: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
-	11, // 5: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
-	10, // 6: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
-	10, // 7: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
-	2,  // 8: waypoint.journal.Point.databases:type_name -> waypoint.journal.Position
-	5,  // 9: waypoint.journal.Point.joins:type_name -> waypoint.journal.Join
-	10, // 10: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
-	10, // 11: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
-	10, // 12: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
-	10, // 13: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	13, // 0: waypoint.journal.Entry.deployments:type_name -> waypoint.journal.Entry.DeploymentsEntry
+	5,  // 1: waypoint.journal.Entry.volumes:type_name -> waypoint.journal.Volume
+	6,  // 2: waypoint.journal.Entry.databases:type_name -> waypoint.journal.Position
+	14, // 3: waypoint.journal.Entry.gap_since:type_name -> google.protobuf.Timestamp
+	2,  // 4: waypoint.journal.Entry.summaries:type_name -> waypoint.journal.Summary
+	14, // 5: waypoint.journal.Summary.gap_since:type_name -> google.protobuf.Timestamp
+	3,  // 6: waypoint.journal.Summary.volumes:type_name -> waypoint.journal.Changes
+	4,  // 7: waypoint.journal.Changes.paths:type_name -> waypoint.journal.PathChange
+	0,  // 8: waypoint.journal.PathChange.kind:type_name -> waypoint.journal.PathChange.Kind
+	15, // 9: waypoint.journal.Volume.parent:type_name -> waypoint.copies.Round
+	15, // 10: waypoint.journal.Volume.round:type_name -> waypoint.copies.Round
+	14, // 11: waypoint.journal.Position.read_at:type_name -> google.protobuf.Timestamp
+	14, // 12: waypoint.journal.Point.taken_at:type_name -> google.protobuf.Timestamp
+	6,  // 13: waypoint.journal.Point.databases:type_name -> waypoint.journal.Position
+	9,  // 14: waypoint.journal.Point.joins:type_name -> waypoint.journal.Join
+	14, // 15: waypoint.journal.Trouble.base_due_at:type_name -> google.protobuf.Timestamp
+	14, // 16: waypoint.journal.Trouble.stalled_at:type_name -> google.protobuf.Timestamp
+	14, // 17: waypoint.journal.Uploads.day:type_name -> google.protobuf.Timestamp
+	14, // 18: waypoint.journal.Progress.restorable_to:type_name -> google.protobuf.Timestamp
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_api_journalpb_journal_proto_init() }
@@ -850,13 +1174,14 @@ func file_api_journalpb_journal_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_journalpb_journal_proto_rawDesc), len(file_api_journalpb_journal_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   10,
+			NumEnums:      1,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_api_journalpb_journal_proto_goTypes,
 		DependencyIndexes: file_api_journalpb_journal_proto_depIdxs,
+		EnumInfos:         file_api_journalpb_journal_proto_enumTypes,
 		MessageInfos:      file_api_journalpb_journal_proto_msgTypes,
 	}.Build()
 	File_api_journalpb_journal_proto = out.File

@@ -300,6 +300,471 @@ func (x *ReadResponse) GetVerified() bool {
 	return false
 }
 
+type TimelineRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimelineRequest) Reset() {
+	*x = TimelineRequest{}
+	mi := &file_api_journalpb_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimelineRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimelineRequest) ProtoMessage() {}
+
+func (x *TimelineRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimelineRequest.ProtoReflect.Descriptor instead.
+func (*TimelineRequest) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TimelineRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *TimelineRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+// Timeline shows to which times the journal can take a workspace. Its lists are newest first, and name no files.
+type Timeline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// since and until are unset if the journal has no point. until is the time of the last change.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	Gaps          []*Gap                 `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Marks         []*Mark                `protobuf:"bytes,4,rep,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Timeline) Reset() {
+	*x = Timeline{}
+	mi := &file_api_journalpb_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Timeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Timeline) ProtoMessage() {}
+
+func (x *Timeline) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Timeline.ProtoReflect.Descriptor instead.
+func (*Timeline) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Timeline) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Timeline) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *Timeline) GetGaps() []*Gap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *Timeline) GetMarks() []*Mark {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+// Gap is a time whose changes have no points.
+type Gap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// until is unset if the gap lasts.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gap) Reset() {
+	*x = Gap{}
+	mi := &file_api_journalpb_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gap) ProtoMessage() {}
+
+func (x *Gap) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gap.ProtoReflect.Descriptor instead.
+func (*Gap) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Gap) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Gap) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *Gap) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// Mark is a series of entries in each of which many files of a volume were deleted or changed.
+type Mark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	// before is a time that selects the state before the first of them.
+	Before        *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"`
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Deleted       uint64                 `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Changed       uint64                 `protobuf:"varint,5,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mark) Reset() {
+	*x = Mark{}
+	mi := &file_api_journalpb_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mark) ProtoMessage() {}
+
+func (x *Mark) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mark.ProtoReflect.Descriptor instead.
+func (*Mark) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Mark) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Mark) GetBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Mark) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *Mark) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *Mark) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+type VersionsRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Volume    string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Path      string                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// until leaves out later changes.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionsRequest) Reset() {
+	*x = VersionsRequest{}
+	mi := &file_api_journalpb_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionsRequest) ProtoMessage() {}
+
+func (x *VersionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionsRequest.ProtoReflect.Descriptor instead.
+func (*VersionsRequest) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *VersionsRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *VersionsRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *VersionsRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *VersionsRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *VersionsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+// Versions lists the changes of a file, or of a directory and all in it.
+type Versions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// versions are newest first.
+	Versions []*Version `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
+	// more is true if older ones may be left out.
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// since is the time at which the journal begins. It is unset if there is none.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Versions) Reset() {
+	*x = Versions{}
+	mi := &file_api_journalpb_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Versions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Versions) ProtoMessage() {}
+
+func (x *Versions) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Versions.ProtoReflect.Descriptor instead.
+func (*Versions) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Versions) GetVersions() []*Version {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *Versions) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *Versions) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+// Version is the state of a path after a change.
+type Version struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// at is a time that selects this state, and before one that selects the state before it.
+	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	Before        *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"`
+	Kind          PathChange_Kind        `protobuf:"varint,3,opt,name=kind,proto3,enum=waypoint.journal.PathChange_Kind" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Version) Reset() {
+	*x = Version{}
+	mi := &file_api_journalpb_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Version) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Version) ProtoMessage() {}
+
+func (x *Version) ProtoReflect() protoreflect.Message {
+	mi := &file_api_journalpb_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Version.ProtoReflect.Descriptor instead.
+func (*Version) Descriptor() ([]byte, []int) {
+	return file_api_journalpb_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Version) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Version) GetBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Version) GetKind() PathChange_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return PathChange_KIND_UNSPECIFIED
+}
+
 var File_api_journalpb_service_proto protoreflect.FileDescriptor
 
 const file_api_journalpb_service_proto_rawDesc = "" +
@@ -320,10 +785,46 @@ const file_api_journalpb_service_proto_rawDesc = "" +
 	"\x05point\x18\x01 \x01(\v2\x17.waypoint.journal.PointR\x05point\"F\n" +
 	"\fReadResponse\x12\x1a\n" +
 	"\x04data\x18\x01 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data\x12\x1a\n" +
-	"\bverified\x18\x02 \x01(\bR\bverified2\x92\x02\n" +
+	"\bverified\x18\x02 \x01(\bR\bverified\"I\n" +
+	"\x0fTimelineRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\xc7\x01\n" +
+	"\bTimeline\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12)\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x15.waypoint.journal.GapR\x04gaps\x12,\n" +
+	"\x05marks\x18\x04 \x03(\v2\x16.waypoint.journal.MarkR\x05marks\"\x81\x01\n" +
+	"\x03Gap\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb2\x01\n" +
+	"\x04Mark\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x122\n" +
+	"\x06before\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x18\n" +
+	"\adeleted\x18\x04 \x01(\x04R\adeleted\x12\x18\n" +
+	"\achanged\x18\x05 \x01(\x04R\achanged\"\xae\x01\n" +
+	"\x0fVersionsRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x19\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x120\n" +
+	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\x87\x01\n" +
+	"\bVersions\x125\n" +
+	"\bversions\x18\x01 \x03(\v2\x19.waypoint.journal.VersionR\bversions\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x120\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa0\x01\n" +
+	"\aVersion\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x122\n" +
+	"\x06before\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x125\n" +
+	"\x04kind\x18\x03 \x01(\x0e2!.waypoint.journal.PathChange.KindR\x04kind2\xcd\x03\n" +
 	"\x0eJournalService\x12M\n" +
 	"\x04Find\x12\x1d.waypoint.journal.FindRequest\x1a\x17.waypoint.journal.Found\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x01\x12Y\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12[\n" +
+	"\vGetTimeline\x12!.waypoint.journal.TimelineRequest\x1a\x1a.waypoint.journal.Timeline\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12\\\n" +
+	"\fListVersions\x12!.waypoint.journal.VersionsRequest\x1a\x1a.waypoint.journal.Versions\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x03\x12Y\n" +
 	"\n" +
 	"FindForJob\x12#.waypoint.journal.FindForJobRequest\x1a\x17.waypoint.journal.Found\"\r\xea\xe0\x18\t\n" +
 	"\x01\x06\x10\x02\x18\x01(\x04\x12V\n" +
@@ -342,32 +843,58 @@ func file_api_journalpb_service_proto_rawDescGZIP() []byte {
 	return file_api_journalpb_service_proto_rawDescData
 }
 
-var file_api_journalpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_journalpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_journalpb_service_proto_goTypes = []any{
 	(*FindRequest)(nil),           // 0: waypoint.journal.FindRequest
 	(*FindForJobRequest)(nil),     // 1: waypoint.journal.FindForJobRequest
 	(*Found)(nil),                 // 2: waypoint.journal.Found
 	(*ReadRequest)(nil),           // 3: waypoint.journal.ReadRequest
 	(*ReadResponse)(nil),          // 4: waypoint.journal.ReadResponse
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-	(*Point)(nil),                 // 6: waypoint.journal.Point
+	(*TimelineRequest)(nil),       // 5: waypoint.journal.TimelineRequest
+	(*Timeline)(nil),              // 6: waypoint.journal.Timeline
+	(*Gap)(nil),                   // 7: waypoint.journal.Gap
+	(*Mark)(nil),                  // 8: waypoint.journal.Mark
+	(*VersionsRequest)(nil),       // 9: waypoint.journal.VersionsRequest
+	(*Versions)(nil),              // 10: waypoint.journal.Versions
+	(*Version)(nil),               // 11: waypoint.journal.Version
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*Point)(nil),                 // 13: waypoint.journal.Point
+	(PathChange_Kind)(0),          // 14: waypoint.journal.PathChange.Kind
 }
 var file_api_journalpb_service_proto_depIdxs = []int32{
-	5, // 0: waypoint.journal.FindRequest.until:type_name -> google.protobuf.Timestamp
-	6, // 1: waypoint.journal.Found.point:type_name -> waypoint.journal.Point
-	5, // 2: waypoint.journal.Found.exact_at:type_name -> google.protobuf.Timestamp
-	6, // 3: waypoint.journal.ReadRequest.point:type_name -> waypoint.journal.Point
-	0, // 4: waypoint.journal.JournalService.Find:input_type -> waypoint.journal.FindRequest
-	1, // 5: waypoint.journal.JournalService.FindForJob:input_type -> waypoint.journal.FindForJobRequest
-	3, // 6: waypoint.journal.JournalService.Read:input_type -> waypoint.journal.ReadRequest
-	2, // 7: waypoint.journal.JournalService.Find:output_type -> waypoint.journal.Found
-	2, // 8: waypoint.journal.JournalService.FindForJob:output_type -> waypoint.journal.Found
-	4, // 9: waypoint.journal.JournalService.Read:output_type -> waypoint.journal.ReadResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	12, // 0: waypoint.journal.FindRequest.until:type_name -> google.protobuf.Timestamp
+	13, // 1: waypoint.journal.Found.point:type_name -> waypoint.journal.Point
+	12, // 2: waypoint.journal.Found.exact_at:type_name -> google.protobuf.Timestamp
+	13, // 3: waypoint.journal.ReadRequest.point:type_name -> waypoint.journal.Point
+	12, // 4: waypoint.journal.Timeline.since:type_name -> google.protobuf.Timestamp
+	12, // 5: waypoint.journal.Timeline.until:type_name -> google.protobuf.Timestamp
+	7,  // 6: waypoint.journal.Timeline.gaps:type_name -> waypoint.journal.Gap
+	8,  // 7: waypoint.journal.Timeline.marks:type_name -> waypoint.journal.Mark
+	12, // 8: waypoint.journal.Gap.since:type_name -> google.protobuf.Timestamp
+	12, // 9: waypoint.journal.Gap.until:type_name -> google.protobuf.Timestamp
+	12, // 10: waypoint.journal.Mark.at:type_name -> google.protobuf.Timestamp
+	12, // 11: waypoint.journal.Mark.before:type_name -> google.protobuf.Timestamp
+	12, // 12: waypoint.journal.VersionsRequest.until:type_name -> google.protobuf.Timestamp
+	11, // 13: waypoint.journal.Versions.versions:type_name -> waypoint.journal.Version
+	12, // 14: waypoint.journal.Versions.since:type_name -> google.protobuf.Timestamp
+	12, // 15: waypoint.journal.Version.at:type_name -> google.protobuf.Timestamp
+	12, // 16: waypoint.journal.Version.before:type_name -> google.protobuf.Timestamp
+	14, // 17: waypoint.journal.Version.kind:type_name -> waypoint.journal.PathChange.Kind
+	0,  // 18: waypoint.journal.JournalService.Find:input_type -> waypoint.journal.FindRequest
+	5,  // 19: waypoint.journal.JournalService.GetTimeline:input_type -> waypoint.journal.TimelineRequest
+	9,  // 20: waypoint.journal.JournalService.ListVersions:input_type -> waypoint.journal.VersionsRequest
+	1,  // 21: waypoint.journal.JournalService.FindForJob:input_type -> waypoint.journal.FindForJobRequest
+	3,  // 22: waypoint.journal.JournalService.Read:input_type -> waypoint.journal.ReadRequest
+	2,  // 23: waypoint.journal.JournalService.Find:output_type -> waypoint.journal.Found
+	6,  // 24: waypoint.journal.JournalService.GetTimeline:output_type -> waypoint.journal.Timeline
+	10, // 25: waypoint.journal.JournalService.ListVersions:output_type -> waypoint.journal.Versions
+	2,  // 26: waypoint.journal.JournalService.FindForJob:output_type -> waypoint.journal.Found
+	4,  // 27: waypoint.journal.JournalService.Read:output_type -> waypoint.journal.ReadResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_api_journalpb_service_proto_init() }
@@ -382,7 +909,7 @@ func file_api_journalpb_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_journalpb_service_proto_rawDesc), len(file_api_journalpb_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

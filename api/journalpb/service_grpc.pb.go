@@ -19,9 +19,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	JournalService_Find_FullMethodName       = "/waypoint.journal.JournalService/Find"
-	JournalService_FindForJob_FullMethodName = "/waypoint.journal.JournalService/FindForJob"
-	JournalService_Read_FullMethodName       = "/waypoint.journal.JournalService/Read"
+	JournalService_Find_FullMethodName         = "/waypoint.journal.JournalService/Find"
+	JournalService_GetTimeline_FullMethodName  = "/waypoint.journal.JournalService/GetTimeline"
+	JournalService_ListVersions_FullMethodName = "/waypoint.journal.JournalService/ListVersions"
+	JournalService_FindForJob_FullMethodName   = "/waypoint.journal.JournalService/FindForJob"
+	JournalService_Read_FullMethodName         = "/waypoint.journal.JournalService/Read"
 )
 
 // JournalServiceClient is the client API for JournalService service.
@@ -32,6 +34,9 @@ const (
 type JournalServiceClient interface {
 	// Find returns the last point to which a whole workspace can be restored.
 	Find(ctx context.Context, in *FindRequest, opts ...grpc.CallOption) (*Found, error)
+	// GetTimeline and ListVersions exist since release 0.6.
+	GetTimeline(ctx context.Context, in *TimelineRequest, opts ...grpc.CallOption) (*Timeline, error)
+	ListVersions(ctx context.Context, in *VersionsRequest, opts ...grpc.CallOption) (*Versions, error)
 	// FindForJob returns the last point of the calling job's volume, up to the time that the job reads or forks. For the
 	// test of a backup, it returns the point at which the journal leads from the backup before to that one.
 	FindForJob(ctx context.Context, in *FindForJobRequest, opts ...grpc.CallOption) (*Found, error)
@@ -51,6 +56,26 @@ func (c *journalServiceClient) Find(ctx context.Context, in *FindRequest, opts .
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Found)
 	err := c.cc.Invoke(ctx, JournalService_Find_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *journalServiceClient) GetTimeline(ctx context.Context, in *TimelineRequest, opts ...grpc.CallOption) (*Timeline, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Timeline)
+	err := c.cc.Invoke(ctx, JournalService_GetTimeline_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *journalServiceClient) ListVersions(ctx context.Context, in *VersionsRequest, opts ...grpc.CallOption) (*Versions, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Versions)
+	err := c.cc.Invoke(ctx, JournalService_ListVersions_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -94,6 +119,9 @@ type JournalService_ReadClient = grpc.ServerStreamingClient[ReadResponse]
 type JournalServiceServer interface {
 	// Find returns the last point to which a whole workspace can be restored.
 	Find(context.Context, *FindRequest) (*Found, error)
+	// GetTimeline and ListVersions exist since release 0.6.
+	GetTimeline(context.Context, *TimelineRequest) (*Timeline, error)
+	ListVersions(context.Context, *VersionsRequest) (*Versions, error)
 	// FindForJob returns the last point of the calling job's volume, up to the time that the job reads or forks. For the
 	// test of a backup, it returns the point at which the journal leads from the backup before to that one.
 	FindForJob(context.Context, *FindForJobRequest) (*Found, error)
@@ -111,6 +139,12 @@ type UnimplementedJournalServiceServer struct{}
 
 func (UnimplementedJournalServiceServer) Find(context.Context, *FindRequest) (*Found, error) {
 	return nil, status.Error(codes.Unimplemented, "method Find not implemented")
+}
+func (UnimplementedJournalServiceServer) GetTimeline(context.Context, *TimelineRequest) (*Timeline, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetTimeline not implemented")
+}
+func (UnimplementedJournalServiceServer) ListVersions(context.Context, *VersionsRequest) (*Versions, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListVersions not implemented")
 }
 func (UnimplementedJournalServiceServer) FindForJob(context.Context, *FindForJobRequest) (*Found, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindForJob not implemented")
@@ -157,6 +191,42 @@ func _JournalService_Find_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JournalService_GetTimeline_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TimelineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JournalServiceServer).GetTimeline(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JournalService_GetTimeline_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JournalServiceServer).GetTimeline(ctx, req.(*TimelineRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JournalService_ListVersions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VersionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JournalServiceServer).ListVersions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JournalService_ListVersions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JournalServiceServer).ListVersions(ctx, req.(*VersionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JournalService_FindForJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FindForJobRequest)
 	if err := dec(in); err != nil {
@@ -196,6 +266,14 @@ var JournalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Find",
 			Handler:    _JournalService_Find_Handler,
+		},
+		{
+			MethodName: "GetTimeline",
+			Handler:    _JournalService_GetTimeline_Handler,
+		},
+		{
+			MethodName: "ListVersions",
+			Handler:    _JournalService_ListVersions_Handler,
 		},
 		{
 			MethodName: "FindForJob",

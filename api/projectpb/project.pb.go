@@ -480,6 +480,9 @@ type Restore struct {
 	LostVolumes   []string         `protobuf:"bytes,770,rep,name=lost_volumes,json=lostVolumes,proto3" json:"lost_volumes,omitempty"`
 	LostDatabases []string         `protobuf:"bytes,771,rep,name=lost_databases,json=lostDatabases,proto3" json:"lost_databases,omitempty"`
 	Point         *journalpb.Point `protobuf:"bytes,900,opt,name=point,proto3" json:"point,omitempty"` // as in waypoint.job.CheckpointWork
+	// sample is set for a test whose volumes would not fit a second time, and so are clones. It counts such tests from 1 up,
+	// and selects the share of their repositories that this one reads. Since node version 8.
+	Sample        uint32 `protobuf:"varint,1000,opt,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -598,6 +601,13 @@ func (x *Restore) GetPoint() *journalpb.Point {
 	return nil
 }
 
+func (x *Restore) GetSample() uint32 {
+	if x != nil {
+		return x.Sample
+	}
+	return 0
+}
+
 // RestoreTest has the results of restoring the backups of a workspace into offline forks.
 type RestoreTest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -605,6 +615,7 @@ type RestoreTest struct {
 	PassedAt      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=passed_at,json=passedAt,proto3" json:"passed_at,omitempty"`
 	Failure       *backuppb.Failure      `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"` // unset if a test has passed since
 	Off           bool                   `protobuf:"varint,4,opt,name=off,proto3" json:"off,omitempty"`        // the cluster begins no tests, and raises no alarm about them
+	Sample        uint32                 `protobuf:"varint,5,opt,name=sample,proto3" json:"sample,omitempty"`  // Restore.sample of the last test that has passed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +676,13 @@ func (x *RestoreTest) GetOff() bool {
 		return x.Off
 	}
 	return false
+}
+
+func (x *RestoreTest) GetSample() uint32 {
+	if x != nil {
+		return x.Sample
+	}
+	return 0
 }
 
 // AbandonedWorkspace counts the workspaces of one name that were destroyed by force. Machines may still have their files.
@@ -3063,7 +3081,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06Import\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1a\n" +
-	"\bfinished\x18\x03 \x01(\bR\bfinished\"\x9d\x04\n" +
+	"\bfinished\x18\x03 \x01(\bR\bfinished\"\xb6\x04\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -3076,19 +3094,21 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x11lacking_databases\x18\t \x03(\tR\x10lackingDatabases\x12\"\n" +
 	"\flost_volumes\x18\x82\x06 \x03(\tR\vlostVolumes\x12&\n" +
 	"\x0elost_databases\x18\x83\x06 \x03(\tR\rlostDatabases\x12.\n" +
-	"\x05point\x18\x84\a \x01(\v2\x17.waypoint.journal.PointR\x05point\"m\n" +
+	"\x05point\x18\x84\a \x01(\v2\x17.waypoint.journal.PointR\x05point\x12\x17\n" +
+	"\x06sample\x18\xe8\a \x01(\rR\x06sample\"m\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_FETCHING\x10\x01\x12\x14\n" +
 	"\x10PHASE_INCOMPLETE\x10\x02\x12\x13\n" +
 	"\x0fPHASE_DEPLOYING\x10\x03\x12\x0e\n" +
 	"\n" +
-	"PHASE_DONE\x10\x04\"\xaa\x01\n" +
+	"PHASE_DONE\x10\x04\"\xc2\x01\n" +
 	"\vRestoreTest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x127\n" +
 	"\tpassed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bpassedAt\x122\n" +
 	"\afailure\x18\x03 \x01(\v2\x18.waypoint.backup.FailureR\afailure\x12\x10\n" +
-	"\x03off\x18\x04 \x01(\bR\x03off\">\n" +
+	"\x03off\x18\x04 \x01(\bR\x03off\x12\x16\n" +
+	"\x06sample\x18\x05 \x01(\rR\x06sample\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +

@@ -907,12 +907,14 @@ func (x *GetWorkRequest) GetCheckpointId() string {
 type GetWorkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *deploymentpb.Volume   `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	Backups       *Backups               `protobuf:"bytes,2,opt,name=backups,proto3" json:"backups,omitempty"`                     // its store has the key
-	Passwords     []string               `protobuf:"bytes,3,rep,name=passwords,proto3" json:"passwords,omitempty"`                 // the current one first
-	Machines      []string               `protobuf:"bytes,4,rep,name=machines,proto3" json:"machines,omitempty"`                   // hosts that can keep backups of the volume now, the best first
-	Saving        *Saving                `protobuf:"bytes,610,opt,name=saving,proto3" json:"saving,omitempty"`                     // for a job that saves a checkpoint; backups is then unset if the volume is left out
-	BackupId      string                 `protobuf:"bytes,611,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"` // the only one of restic's snapshots that the job may restore; empty: any
-	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`    // of the checkpoint with that snapshot
+	Backups       *Backups               `protobuf:"bytes,2,opt,name=backups,proto3" json:"backups,omitempty"`                                // its store has the key
+	Passwords     []string               `protobuf:"bytes,3,rep,name=passwords,proto3" json:"passwords,omitempty"`                            // the current one first
+	Machines      []string               `protobuf:"bytes,4,rep,name=machines,proto3" json:"machines,omitempty"`                              // hosts that can keep backups of the volume now, the best first
+	Saving        *Saving                `protobuf:"bytes,610,opt,name=saving,proto3" json:"saving,omitempty"`                                // for a job that saves a checkpoint; backups is then unset if the volume is left out
+	BackupId      string                 `protobuf:"bytes,611,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`            // the only one of restic's snapshots that the job may restore; empty: any
+	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,900,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`               // of the checkpoint with that snapshot
+	SnapshotId    string                 `protobuf:"bytes,1000,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`     // the volume's own snapshot with the same files, which may be gone
+	MakesClones   bool                   `protobuf:"varint,1001,opt,name=makes_clones,json=makesClones,proto3" json:"makes_clones,omitempty"` // as in waypoint.workspace.GetWorkResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,13 +998,29 @@ func (x *GetWorkResponse) GetTakenAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *GetWorkResponse) GetSnapshotId() string {
+	if x != nil {
+		return x.SnapshotId
+	}
+	return ""
+}
+
+func (x *GetWorkResponse) GetMakesClones() bool {
+	if x != nil {
+		return x.MakesClones
+	}
+	return false
+}
+
 // Saving is what a job needs to save a volume of a checkpoint.
 type Saving struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	SnapshotDir   string                 `protobuf:"bytes,1,opt,name=snapshot_dir,json=snapshotDir,proto3" json:"snapshot_dir,omitempty"` // on the writer; empty for a plain volume
 	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`
-	Folder        string                 `protobuf:"bytes,3,opt,name=folder,proto3" json:"folder,omitempty"` // of the cluster in its bucket; restic's snapshots are tagged with it
-	Needed        []string               `protobuf:"bytes,4,rep,name=needed,proto3" json:"needed,omitempty"` // IDs of restic's snapshots that checkpoints name
+	Folder        string                 `protobuf:"bytes,3,opt,name=folder,proto3" json:"folder,omitempty"`                         // of the cluster in its bucket; restic's snapshots are tagged with it
+	Needed        []string               `protobuf:"bytes,4,rep,name=needed,proto3" json:"needed,omitempty"`                         // IDs of restic's snapshots that checkpoints name
+	Unchanged     *Saved                 `protobuf:"bytes,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`                   // set if an earlier backup has these very files; the job then only reports it again
+	UsedBytes     uint64                 `protobuf:"varint,6,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"` // the room that the files take; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1063,6 +1081,20 @@ func (x *Saving) GetNeeded() []string {
 		return x.Needed
 	}
 	return nil
+}
+
+func (x *Saving) GetUnchanged() *Saved {
+	if x != nil {
+		return x.Unchanged
+	}
+	return nil
+}
+
+func (x *Saving) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
 }
 
 // Saved is restic's snapshot of a volume of a checkpoint.
@@ -1653,7 +1685,7 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"K\n" +
 	"\x0eGetWorkRequest\x12\x13\n" +
 	"\x04name\x18\xe2\x04 \x01(\tR\x04name\x12$\n" +
-	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\xbc\x02\n" +
+	"\rcheckpoint_id\x18\x84\a \x01(\tR\fcheckpointId\"\x82\x03\n" +
 	"\x0fGetWorkResponse\x123\n" +
 	"\x06volume\x18\x01 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x122\n" +
 	"\abackups\x18\x02 \x01(\v2\x18.waypoint.volume.BackupsR\abackups\x12\x1c\n" +
@@ -1661,12 +1693,18 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\bmachines\x18\x04 \x03(\tR\bmachines\x120\n" +
 	"\x06saving\x18\xe2\x04 \x01(\v2\x17.waypoint.volume.SavingR\x06saving\x12\x1c\n" +
 	"\tbackup_id\x18\xe3\x04 \x01(\tR\bbackupId\x126\n" +
-	"\btaken_at\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\"\x92\x01\n" +
+	"\btaken_at\x18\x84\a \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12 \n" +
+	"\vsnapshot_id\x18\xe8\a \x01(\tR\n" +
+	"snapshotId\x12\"\n" +
+	"\fmakes_clones\x18\xe9\a \x01(\bR\vmakesClones\"\xe7\x01\n" +
 	"\x06Saving\x12!\n" +
 	"\fsnapshot_dir\x18\x01 \x01(\tR\vsnapshotDir\x125\n" +
 	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12\x16\n" +
 	"\x06folder\x18\x03 \x01(\tR\x06folder\x12\x16\n" +
-	"\x06needed\x18\x04 \x03(\tR\x06needed\"q\n" +
+	"\x06needed\x18\x04 \x03(\tR\x06needed\x124\n" +
+	"\tunchanged\x18\x05 \x01(\v2\x16.waypoint.volume.SavedR\tunchanged\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x06 \x01(\x04R\tusedBytes\"q\n" +
 	"\x05Saved\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\blocation\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\blocation\x12\x1b\n" +
@@ -1812,42 +1850,43 @@ var file_api_volumepb_volume_proto_depIdxs = []int32{
 	15, // 24: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
 	27, // 25: waypoint.volume.GetWorkResponse.taken_at:type_name -> google.protobuf.Timestamp
 	27, // 26: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
-	31, // 27: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	2,  // 28: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
-	16, // 29: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
-	29, // 30: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	29, // 31: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	23, // 32: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
-	32, // 33: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
-	5,  // 34: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 35: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 36: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 37: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 38: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	17, // 39: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	19, // 40: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	20, // 41: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	22, // 42: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	22, // 43: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	22, // 44: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
-	22, // 45: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
-	6,  // 46: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 47: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 48: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 49: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 50: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	18, // 51: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 52: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	21, // 53: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	22, // 54: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	22, // 55: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	22, // 56: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
-	22, // 57: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
-	46, // [46:58] is the sub-list for method output_type
-	34, // [34:46] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	16, // 27: waypoint.volume.Saving.unchanged:type_name -> waypoint.volume.Saved
+	31, // 28: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	2,  // 29: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
+	16, // 30: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
+	29, // 31: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	29, // 32: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	23, // 33: waypoint.volume.Chunk.outcome:type_name -> waypoint.volume.Outcome
+	32, // 34: waypoint.volume.Outcome.kind:type_name -> waypoint.err.Kind
+	5,  // 35: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 36: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 37: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 38: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 39: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	17, // 40: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	19, // 41: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	20, // 42: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	22, // 43: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	22, // 44: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	22, // 45: waypoint.volume.VolumeService.OpenFiles:input_type -> waypoint.volume.Chunk
+	22, // 46: waypoint.volume.VolumeService.AcceptFiles:input_type -> waypoint.volume.Chunk
+	6,  // 47: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 48: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 49: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 50: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 51: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	18, // 52: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 53: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	21, // 54: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	22, // 55: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	22, // 56: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	22, // 57: waypoint.volume.VolumeService.OpenFiles:output_type -> waypoint.volume.Chunk
+	22, // 58: waypoint.volume.VolumeService.AcceptFiles:output_type -> waypoint.volume.Chunk
+	47, // [47:59] is the sub-list for method output_type
+	35, // [35:47] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }

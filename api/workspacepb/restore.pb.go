@@ -198,7 +198,12 @@ type GetWorkResponse struct {
 	Trial bool `protobuf:"varint,6,opt,name=trial,proto3" json:"trial,omitempty"`
 	// in_place is true for a restore within an atomic update. It has no record, and its checkpoint has only the parts that
 	// go back. Since node version 7.
-	InPlace       bool `protobuf:"varint,900,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`
+	InPlace bool `protobuf:"varint,900,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`
+	// makes_clones is true if all servers and machines let jobs write files directly into the stores.
+	MakesClones bool `protobuf:"varint,1000,opt,name=makes_clones,json=makesClones,proto3" json:"makes_clones,omitempty"`
+	// new_writer is the best machine for the volumes that the workspace lacks, because it has some of their files. It may
+	// be empty.
+	NewWriter     string `protobuf:"bytes,1001,opt,name=new_writer,json=newWriter,proto3" json:"new_writer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +285,20 @@ func (x *GetWorkResponse) GetInPlace() bool {
 		return x.InPlace
 	}
 	return false
+}
+
+func (x *GetWorkResponse) GetMakesClones() bool {
+	if x != nil {
+		return x.MakesClones
+	}
+	return false
+}
+
+func (x *GetWorkResponse) GetNewWriter() string {
+	if x != nil {
+		return x.NewWriter
+	}
+	return ""
 }
 
 // AdvanceRequest has either a phase or a volume.
@@ -386,7 +405,7 @@ const file_api_workspacepb_restore_proto_rawDesc = "" +
 	"\x13ListBackupsResponse\x12A\n" +
 	"\vcheckpoints\x18\x01 \x03(\v2\x1f.waypoint.checkpoint.CheckpointR\vcheckpoints\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x10\n" +
-	"\x0eGetWorkRequest\"\xd3\x03\n" +
+	"\x0eGetWorkRequest\"\x97\x04\n" +
 	"\x0fGetWorkResponse\x123\n" +
 	"\arestore\x18\x01 \x01(\v2\x19.waypoint.project.RestoreR\arestore\x12?\n" +
 	"\n" +
@@ -396,7 +415,10 @@ const file_api_workspacepb_restore_proto_rawDesc = "" +
 	"\x10database_secrets\x18\x04 \x03(\v28.waypoint.workspace.GetWorkResponse.DatabaseSecretsEntryR\x0fdatabaseSecrets\x12\x1c\n" +
 	"\tpasswords\x18\x05 \x03(\tR\tpasswords\x12\x14\n" +
 	"\x05trial\x18\x06 \x01(\bR\x05trial\x12\x1a\n" +
-	"\bin_place\x18\x84\a \x01(\bR\ainPlace\x1a^\n" +
+	"\bin_place\x18\x84\a \x01(\bR\ainPlace\x12\"\n" +
+	"\fmakes_clones\x18\xe8\a \x01(\bR\vmakesClones\x12\x1e\n" +
+	"\n" +
+	"new_writer\x18\xe9\a \x01(\tR\tnewWriter\x1a^\n" +
 	"\x14DatabaseSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.waypoint.database.SecretsR\x05value:\x028\x01\"|\n" +
