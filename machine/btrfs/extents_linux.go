@@ -41,7 +41,7 @@ func eachExtent(ctx context.Context, path string, visit func(extent)) error {
 	}
 	defer dir.Close()
 	key := searchKey{maxObject: math.MaxInt64, maxType: extentDataKey, maxOffset: math.MaxUint64}
-	return eachItem(dir, key, func(kind uint32, _ uint64, item []byte) error {
+	return eachItem(dir, key, func(_ uint64, kind uint32, _ uint64, item []byte) error {
 		if kind == extentDataKey && item[extentTypeAt] != inlineExtent {
 			// A hole has the address and the size 0.
 			visit(extent{
@@ -54,7 +54,7 @@ func eachExtent(ctx context.Context, path string, visit func(extent)) error {
 }
 
 // eachItem visits the items of all types between the first and the last key. The tree 0 is that of the file.
-func eachItem(file *os.File, key searchKey, visit func(kind uint32, offset uint64, item []byte) error) error {
+func eachItem(file *os.File, key searchKey, visit func(object uint64, kind uint32, offset uint64, item []byte) error) error {
 	args := &itemsArgs{searchKey: key}
 	args.maxTransaction = math.MaxUint64
 	args.capacity = uint64(len(args.items))
@@ -71,7 +71,7 @@ func eachItem(file *os.File, key searchKey, visit func(kind uint32, offset uint6
 			args.minOffset = offset + 1
 			args.minType = binary.NativeEndian.Uint32(rest[24:])
 			end := searchHeaderSize + binary.NativeEndian.Uint32(rest[28:])
-			if err := visit(args.minType, offset, rest[searchHeaderSize:end]); err != nil {
+			if err := visit(args.minObject, args.minType, offset, rest[searchHeaderSize:end]); err != nil {
 				return err
 			}
 			rest = rest[end:]

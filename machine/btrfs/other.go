@@ -57,3 +57,5 @@ func tearsWrites(string) bool                        { return false }
 func isCached(_, _ string, _ uint64, _ block) bool   { return false }
 
 func startCommit(*os.File) error { return Supported() }
+
+func eachBirth(_ string, _, _, _ uint64, _ func(uint64, birth)) error { return Supported() }

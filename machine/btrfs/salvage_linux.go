@@ -28,7 +28,7 @@ func lastItem(file *os.File, tree, object uint64, kind uint32, offset uint64) (s
 	// The kernel searches only forward.
 	for _, distance := range []uint64{mib, gib, offset} {
 		key.minOffset = offset - min(offset, distance)
-		err = eachItem(file, key, func(_ uint32, at uint64, found []byte) error {
+		err = eachItem(file, key, func(_ uint64, _ uint32, at uint64, found []byte) error {
 			start, item = at, append(item[:0], found...)
 			return nil
 		})

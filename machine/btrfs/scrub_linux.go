@@ -30,13 +30,13 @@ type statsArgs struct {
 }
 
 type searchKey struct {
-	tree                 uint64
-	minObject, maxObject uint64
-	minOffset, maxOffset uint64
-	_, maxTransaction    uint64
-	minType, maxType     uint32
-	count                uint32
-	_                    [9]uint32
+	tree                           uint64
+	minObject, maxObject           uint64
+	minOffset, maxOffset           uint64
+	minTransaction, maxTransaction uint64
+	minType, maxType               uint32
+	count                          uint32
+	_                              [9]uint32
 }
 
 // searchArgs has the header of the first item that was found, after the key of the search.

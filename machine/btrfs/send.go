@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"waypoint/errs"
 	"waypoint/internal/sendstream"
@@ -74,6 +75,9 @@ func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) e
 	}
 	older, err := v.describeSnapshot(parent)
 	if err != nil {
+		return err
+	}
+	if err := checkNoTwins(v, filepath.Base(path), parent); err != nil {
 		return err
 	}
 	out.parent = older.id

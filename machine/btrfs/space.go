@@ -49,6 +49,12 @@ func (u Usage) Excess() uint64 {
 	return u.Used - min(u.Used, u.Limit-wantedFree)
 }
 
+// CacheExcess is like Excess, for snapshots that are only a cache. These go before the store is reported as filling up.
+func (u Usage) CacheExcess() uint64 {
+	const margin = 5 // percent
+	return max(u.Excess(), u.Used-min(u.Used, u.Limit/100*(warnPercent-margin)))
+}
+
 // Usage measures the store. It is cheap.
 func (s *Store) Usage() Usage {
 	inner, err := diskspace.Measure(s.cfg.Dir)

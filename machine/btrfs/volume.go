@@ -121,7 +121,7 @@ func (v *Volume) MakeLive(generation uint64, base string) error {
 	case live != 0:
 		return errs.New(errs.Conflict, "the files of generation %d must be set aside first", live)
 	case base == "":
-		return v.makeEmpty(generation)
+		return v.makeEmpty(v.LivePath(generation))
 	}
 	if err := v.check(base); err != nil {
 		return err
@@ -142,7 +142,7 @@ func Fork(origin string, v *Volume, generation uint64) error {
 	return v.store.snapshot(origin, v.LivePath(generation), false)
 }
 
-func (v *Volume) makeEmpty(generation uint64) (err error) {
+func (v *Volume) makeEmpty(final string) (err error) {
 	if err := v.prepare(); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (v *Volume) makeEmpty(generation uint64) (err error) {
 		return err
 	}
 	v.store.askToCompress(path)
-	if err := os.Rename(path, v.LivePath(generation)); err != nil {
+	if err := os.Rename(path, final); err != nil {
 		return err
 	}
 	return v.store.commit()
