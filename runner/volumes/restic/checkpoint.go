@@ -2,6 +2,8 @@ package restic
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +28,9 @@ func (r *Repository) SaveCheckpoint(
 	if err != nil {
 		return Summary{}, err
 	}
+	if len(summary.ID) == hex.EncodedLen(sha256.Size) {
+		return summary, nil
+	}
 	list, err := r.snapshots(ctx)
 	if err != nil {
 		return Summary{}, err
@@ -43,8 +48,9 @@ func (r *Repository) SaveCheckpoint(
 // checkpoints still name.
 func Unneeded(list []Snapshot, owner string, needed []string, now time.Time) []Snapshot {
 	const (
-		// grace keeps the snapshots that recent manifests name, and those that a state from an archive does not know.
-		grace = 48 * time.Hour
+		// grace keeps the snapshots that recent manifests name, and those that a state from an archive does not know. That
+		// is two days, after the day for which the checkpoints of an unchanged volume share a snapshot.
+		grace = 72 * time.Hour
 		// batch is how many snapshots are deleted together, because deleting rewrites much of a repository.
 		batch = 24
 	)

@@ -31,6 +31,7 @@ type Repository struct {
 	CA        string   // the store's certificate authority as PEM; empty to trust the image's authorities
 	Cache     string   // the directory for restic's cache
 	Output    io.Writer
+	UsedBytes uint64 // the room that the files of a backup take; with 0, Backup walks them once more to find that out
 
 	password string // the password that Open has found to work
 }
@@ -47,7 +48,12 @@ type Snapshot struct {
 const snapshotHost = "waypoint"
 
 // launchScript starts restic, which takes certificates and a new password only as files.
-const launchScript = `if [ -n "$CA" ]; then printf '%s\n' "$CA" >/tmp/ca.pem; set -- --cacert=/tmp/ca.pem "$@"; fi
+//
+// Each snapshot of btrfs has another device number. Without the feature, restic records that number for each file, and so
+// uploads all directories again. It refuses to start with a feature that it does not know.
+const launchScript = `feature=device-id-for-hardlinks
+	if [ "$1" = backup ] && restic features 2>/dev/null | grep -q $feature; then export RESTIC_FEATURES=$feature; fi
+	if [ -n "$CA" ]; then printf '%s\n' "$CA" >/tmp/ca.pem; set -- --cacert=/tmp/ca.pem "$@"; fi
 	if [ -n "$NEW" ]; then printf %s "$NEW" >/dev/shm/new; set -- "$@" --new-password-file=/dev/shm/new; fi
 	exec restic "$@"`
 

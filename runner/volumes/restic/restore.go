@@ -51,7 +51,7 @@ func (r *Repository) restore(
 	// Further copies keep the holes of sparse files. Whether the first copy does depends on restic's release.
 	sparseSize := s.diskUsage(size)
 	firstCopy := size
-	if r.restoresSparse(ctx) {
+	if strings.Contains(r.restoreHelp(ctx), "--sparse") {
 		args = append(args, "--sparse")
 		firstCopy = sparseSize
 	}
@@ -76,15 +76,18 @@ func (s Snapshot) diskUsage(size uint64) uint64 {
 	return size
 }
 
-// restoresSparse reports whether restic can restore files with holes, as it can from release 0.15 on.
-func (r *Repository) restoresSparse(ctx context.Context) bool {
+// restoreHelp returns a text with the flags that this release of restic has for a restore.
+func (r *Repository) restoreHelp(ctx context.Context) string {
 	var help strings.Builder
 	_ = r.runOnce(ctx, &help, nil, "restore", "--help") // If this fails, the restore fails too and says why.
-	return strings.Contains(help.String(), "--sparse")
+	return help.String()
 }
 
 // usedSpace returns how many bytes the files in a directory take on their disk, and whether that is known.
 func (r *Repository) usedSpace(ctx context.Context, dir string) (uint64, bool) {
+	if r.UsedBytes > 0 {
+		return r.UsedBytes, true
+	}
 	var out strings.Builder
 	// If a file is deleted in the meantime, du fails, but it still prints the sum.
 	_, _ = r.Shell.Run(ctx, []string{"du", "-sk", dir}, nil, &out, io.Discard)
