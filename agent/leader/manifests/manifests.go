@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 
 	"waypoint/agent/leader"
 	"waypoint/api/authpb"
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/projectpb"
@@ -37,6 +39,8 @@ const (
 	maxRetry = time.Minute
 	// settingsDelay is the shortest time between a manifest and the next one that only has changed settings.
 	settingsDelay = 10 * time.Second
+	// routineDelay is the same for one that only has newer scheduled backups. Each would otherwise upload the whole state.
+	routineDelay = 10 * time.Minute
 	// debounce is the shortest time between two looks at the state.
 	debounce = time.Second
 	// attemptLimit ends an attempt at a store that has stopped answering.
@@ -57,6 +61,7 @@ type Task struct {
 func (t Task) Run(ctx context.Context, term leader.Term) error {
 	var attempted string
 	var attemptedSettings []proto.Message
+	var attemptedBackups []string
 	var attemptedAt, due time.Time
 	retry := minRetry
 	for ctx.Err() == nil {
@@ -69,14 +74,17 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 			if t.apply(ctx, term, &commandpb.Command_RestoreEnd{RestoreEnd: &commandpb.RestoreEnd{}}) {
 				continue
 			}
-		case essentials(tx) == attempted && time.Now().Before(due):
+		case essentials(tx, attemptedBackups) == attempted && time.Now().Before(due):
+			if routineAt := attemptedAt.Add(routineDelay); routineAt.Before(due) && essentials(tx, nil) != attempted {
+				due = routineAt
+			}
 			soonest := attemptedAt.Add(settingsDelay)
 			if soonest.Before(due) && !slices.EqualFunc(settings(tx), attemptedSettings, proto.Equal) {
 				due = soonest
 			}
 			watch.WaitTimeout(ctx, time.Until(due))
 		default:
-			attempted = essentials(tx)
+			attempted, attemptedBackups = essentials(tx, nil), state.ManifestCheckpoints(tx)
 			attemptedSettings, attemptedAt = settings(tx), time.Now()
 			if t.save(ctx, term) {
 				due, retry = time.Now().Add(every), minRetry
@@ -93,8 +101,9 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 }
 
 // essentials returns a text that changes when a new manifest must not wait: with the bucket, the keys, the addresses
-// at which a restore looks for a living cluster, the workspaces, their backups and outlines, and what those lack.
-func essentials(tx *state.Tx) string {
+// at which a restore looks for a living cluster, the workspaces, their backups and outlines, and what those lack. A backup
+// with one of the given IDs stands in for later ones to which its journal leads.
+func essentials(tx *state.Tx, standIns []string) string {
 	parts := []any{
 		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(), tx.Bucket().GetSuccessor().GetFolder(),
 		tx.Meta().NodeVersion, tx.Secret(state.RootKeySecret), tx.Authority().GetCurrent().GetCertificate(),
@@ -103,11 +112,23 @@ func essentials(tx *state.Tx) string {
 		parts = append(parts, node.GetAddr())
 	}
 	for _, site := range tx.SitesToRestore() {
-		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut())
 		saved := tx.Checkpoint(site.GetCheckpointId())
-		parts = append(parts, saved.GetJournal().GetSegment(), state.LastOutline(tx, saved).GetId())
+		parts = append(parts, site.Name(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut(), state.LastOutline(tx, saved).GetId())
+		if i := slices.IndexFunc(standIns, func(id string) bool { return standsInFor(tx.Checkpoint(id), saved) }); i >= 0 {
+			saved = tx.Checkpoint(standIns[i])
+		}
+		parts = append(parts, saved.GetId(), saved.GetJournal().GetSegment())
 	}
 	return fmt.Sprintln(parts...)
+}
+
+// standsInFor reports whether an earlier backup and its journal restore all that a scheduled one does. Both may be nil.
+func standsInFor(earlier, c *checkpointpb.Checkpoint) bool {
+	isOnChain := earlier.GetJournal() != nil && state.WorkspaceOf(earlier) == state.WorkspaceOf(c) &&
+		earlier.GetJournal().GetFolder() == c.GetJournal().GetFolder() && earlier.GetJournal().GetChain() == c.GetJournal().GetChain()
+	isSamePlace := func(a, b *backuppb.Store) bool { return a.GetGateway() && a.Location() == b.Location() }
+	return isOnChain && earlier.IsWhole() && c.GetReason() == backuppb.Reason_REASON_SCHEDULE && len(c.WithoutJournal()) == 0 &&
+		maps.Equal(earlier.Deployments(), c.Deployments()) && slices.EqualFunc(earlier.Stores(), c.Stores(), isSamePlace)
 }
 
 // settings returns the rows that users change, and whose old values must not come back: variables, secrets, domains,
