@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"time"
 
 	"waypoint/api/commandpb"
@@ -16,7 +17,7 @@ const (
 	firstTestAfter = time.Hour
 	// testLead lets the test of a workspace pass before those of its volumes and databases are due.
 	testLead = 6 * time.Hour
-	// A job of a test is canceled if it has not started or not ended in these times, because it holds up all others.
+	// A job of a test is canceled if it has not started, or shows no progress, for these times, because it holds up all others.
 	testStartLimit = time.Hour
 	testLimit      = 12 * time.Hour
 	// removalRetry is the time after which a failed removal is repeated.
@@ -118,7 +119,7 @@ func cancelIfLate(job *jobpb.Job, now time.Time) (commandpb.Kind, time.Duration)
 	if job.GetAttempt() == 0 {
 		limit = testStartLimit
 	}
-	if wait := job.GetCreatedAt().AsTime().Add(limit).Sub(now); wait > 0 {
+	if wait := cmp.Or(job.GetProgressedAt(), job.GetCreatedAt()).AsTime().Add(limit).Sub(now); wait > 0 {
 		return nil, min(wait, maxWait)
 	}
 	return &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: job.GetId()}}, 0

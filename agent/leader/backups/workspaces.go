@@ -14,8 +14,12 @@ import (
 )
 
 const (
-	// maxSaving is how many workspaces are backed up at a time. With two, a large one does not hold up all others.
-	maxSaving = 2
+	// maxSaving is how many workspaces are backed up at a time, beside those that have taken longer than longSaving.
+	maxSaving  = 2
+	longSaving = 20 * time.Second
+	// Once maxLargeSaving backups run, only workspaces with less than smallSite bytes begin one, up to twice that number.
+	maxLargeSaving = 4
+	smallSite      = 1 << 30
 	// maxSavingRetry is the longest time after which a failed backup of a workspace is repeated.
 	maxSavingRetry = 15 * time.Minute
 	// maxCopyAge is how much older than the newest backup the state from before an update may be to reach the bucket.
@@ -28,7 +32,8 @@ func nextOfWorkspaces(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duratio
 	if tx.BucketObstacle() != "" && !usesMachines {
 		return nil, maxWait
 	}
-	saving := 0
+	var saving int
+	var untilLong []time.Duration
 	for _, job := range tx.Jobs(state.JobFilter{States: []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}}) {
 		if !job.GetSpec().BacksUpWorkspace() || job.GetCreatedBy() != "" {
 			continue
@@ -37,20 +42,36 @@ func nextOfWorkspaces(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duratio
 			return &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: job.GetId()}}, 0
 		}
 		saving++
+		if left := job.GetCreatedAt().AsTime().Add(longSaving).Sub(now); left > 0 {
+			untilLong = append(untilLong, left)
+		}
 	}
 	ready := slices.DeleteFunc(tx.WorkspaceBackups(""), func(b *state.WorkspaceBackup) bool { return !isReady(tx, b) })
 	var planned []plannedBackup
 	for _, b := range ready {
-		planned = append(planned, planBackups(tx, b)...)
+		if saving < maxLargeSaving || (saving < 2*maxLargeSaving && bytesOf(tx, b) < smallSite) {
+			planned = append(planned, planBackups(tx, b)...)
+		}
 	}
-	if saving >= maxSaving || len(planned) == 0 {
+	if len(planned) == 0 {
 		return nil, maxWait
+	}
+	if len(untilLong) >= maxSaving {
+		return nil, slices.Min(untilLong)
 	}
 	first := slices.MinFunc(planned, func(a, b plannedBackup) int { return a.due.Compare(b.due) })
 	if wait := first.due.Sub(now); wait > 0 {
 		return nil, min(wait, maxWait)
 	}
 	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: first.spec}}, 0
+}
+
+// bytesOf returns the size of a workspace's data, as far as it is known.
+func bytesOf(tx *state.Tx, b *state.WorkspaceBackup) (bytes uint64) {
+	for _, v := range b.Draft.GetVolumes() {
+		bytes += tx.Copies(v.GetId()).Bytes()
+	}
+	return max(bytes, backup.Bytes(b.Saved))
 }
 
 // plannedBackup is a backup of a workspace that is due at some time.

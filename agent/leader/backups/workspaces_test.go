@@ -207,3 +207,14 @@ func TestTheScheduleSaysWhenBackupsAreDueAndLate(t *testing.T) {
 		s.begins(time.Minute)
 	})
 }
+
+func TestLongBackupsLetAnotherOneBegin(t *testing.T) {
+	withBucket(t, func(s shop) {
+		for _, project := range []string{"photos", "films"} {
+			spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Project: project, Workspace: "default"}
+			rpctest.Put(s.Fixture, &jobpb.Job{Id: project, Spec: spec, State: jobpb.State_STATE_RUNNING, CreatedAt: timestamppb.Now()})
+		}
+		s.idles(longSaving - time.Second)
+		s.begins(time.Second)
+	})
+}
