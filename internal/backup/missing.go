@@ -11,8 +11,9 @@ import (
 	"waypoint/internal/amount"
 )
 
-// VerifyLimit is how long a server may compare the backups of a workspace with the bucket for a job.
-const VerifyLimit = 4 * time.Minute
+// VerifyLimit is how long a server may compare the backups of a workspace with the bucket for a job. Like SearchLimit,
+// it is only a last resort.
+const VerifyLimit = 12 * time.Hour
 
 // Undelete tells users what to do about backups that have lost objects.
 const Undelete = `if the bucket keeps versions, undelete the objects before those expire, and run "waypoint backup now"`

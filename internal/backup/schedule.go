@@ -26,8 +26,9 @@ const (
 	DefaultJournalEvery = 10 * time.Second
 	// DefaultJournalKeep is how long those entries stay.
 	DefaultJournalKeep = 2 * day
-	// SearchLimit is how long a server may take to check the entries of a journal before a restore.
-	SearchLimit = 4 * time.Minute
+	// SearchLimit is how long a client waits while a server checks the entries of a journal before a restore. It is only a
+	// last resort, because the server gives up on a download that stalls.
+	SearchLimit = 12 * time.Hour
 
 	// A test downloads all data. From largeBytes on, it runs less than once a month, which is what some stores allow.
 	largeBytes     = 10 << 30

@@ -18,6 +18,7 @@ import (
 type Object struct {
 	Name string `xml:"Key"`
 	Size int64  // in bytes, after encryption
+	ETag string // changes with the content; it is set only by List, and only if the store says it
 }
 
 // Stat describes an object.

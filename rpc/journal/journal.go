@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
@@ -24,9 +25,6 @@ import (
 	"waypoint/rpc/names"
 )
 
-// maxSearches is how many searches a server makes at a time. Each can download a gigabyte.
-const maxSearches = 4
-
 // Config holds the dependencies of the service.
 type Config struct {
 	State  *call.State
@@ -39,34 +37,42 @@ type Config struct {
 type Service struct {
 	journalpb.UnimplementedJournalServiceServer
 	cfg       Config
-	searching chan struct{} // has a value for each search
+	downloads *journal.Downloads
 }
 
 // New returns the service.
-func New(cfg Config) *Service { return &Service{cfg: cfg, searching: make(chan struct{}, maxSearches)} }
+func New(cfg Config) *Service { return &Service{cfg: cfg, downloads: journal.NewDownloads()} }
 
 // Register adds the service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) { journalpb.RegisterJournalServiceServer(r, s) }
 
 // Find returns the last point to which a whole workspace can be restored.
 func (s *Service) Find(ctx context.Context, req *journalpb.FindRequest) (*journalpb.Found, error) {
-	ref := state.WorkspaceRef{Project: req.GetProject(), Workspace: cmp.Or(req.GetWorkspace(), names.DefaultWorkspace)}
-	if err := cmp.Or(names.Check("project", ref.Project), names.Check("workspace", ref.Workspace)); err != nil {
-		return nil, err
-	}
-	object := access.Object{Project: ref.Project, Workspace: ref.Workspace}
-	if err := call.From(ctx).Scope.Check(policypb.Right_RIGHT_READ, object); err != nil {
-		return nil, err
-	}
-	tx, err := s.cfg.State.Read(ctx)
+	tx, ref, err := s.open(ctx, state.WorkspaceOf(req), policypb.Right_RIGHT_READ)
 	if err != nil {
 		return nil, err
 	}
-	until := journal.Forever()
-	if req.GetUntil() != nil {
-		until = req.GetUntil().AsTime()
+	return s.Search(ctx, tx, ref, "", orForever(req.GetUntil()))
+}
+
+// open checks that a user has a right in the workspace that a request names.
+func (s *Service) open(ctx context.Context, ref state.WorkspaceRef, right policypb.Right) (*state.Tx, state.WorkspaceRef, error) {
+	ref.Workspace = cmp.Or(ref.Workspace, names.DefaultWorkspace)
+	if err := cmp.Or(names.Check("project", ref.Project), names.Check("workspace", ref.Workspace)); err != nil {
+		return nil, ref, err
 	}
-	return s.Search(ctx, tx, ref, "", until)
+	if err := call.From(ctx).Scope.Check(right, access.Object{Project: ref.Project, Workspace: ref.Workspace}); err != nil {
+		return nil, ref, err
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	return tx, ref, err
+}
+
+func orForever(until *timestamppb.Timestamp) time.Time {
+	if until == nil {
+		return journal.Forever()
+	}
+	return until.AsTime()
 }
 
 // FindForJob returns the point that the calling job reads, or that its test replays.
@@ -155,6 +161,7 @@ func mayRead(tx *state.Tx, job *jobpb.Job, point *journalpb.Point, base *checkpo
 func (s *Service) journalOf(tx *state.Tx, base *checkpointpb.Checkpoint) (journal.Journal, error) {
 	client, err := s.cfg.Client(tx.For(access.Everything()))
 	j := journal.Journal{Client: client, Folder: base.GetJournal().GetFolder(), Project: base.GetProject(), Workspace: base.GetWorkspace()}
+	j.Downloads = s.downloads
 	return j, err
 }
 

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -27,11 +26,16 @@ import (
 func (s *Service) Search(
 	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time,
 ) (*journalpb.Found, error) {
+	return s.searchAmong(ctx, tx, visibleAround(ctx, tx, ref, until), volume, until)
+}
+
+// visibleAround is like state.CheckpointsAround, for what the caller may see.
+func visibleAround(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, until time.Time) []*checkpointpb.Checkpoint {
 	saved := state.CheckpointsAround(tx, ref, until)
 	if call.From(ctx).Scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil {
 		saved = slices.DeleteFunc(saved, tx.IsOfFormerProject)
 	}
-	return s.searchAmong(ctx, tx, saved, volume, until)
+	return saved
 }
 
 // searchAmong is Search for the saved checkpoints of one workspace.
@@ -42,12 +46,7 @@ func (s *Service) searchAmong(
 	if base == nil || !until.After(base.GetTakenAt().AsTime()) {
 		return &journalpb.Found{}, nil
 	}
-	// The cluster from which this one was restored may have gone on with its journal.
-	settings := tx.For(access.Everything()).Bucket()
-	restoredAt := settings.GetRestore().GetStartedAt().AsTime()
-	if !bucket.IsOwnFolder(settings, base.GetJournal().GetFolder()) && restoredAt.Before(until) {
-		until = restoredAt
-	}
+	until = ownUntil(tx, base, until)
 	chain, err := s.follow(ctx, tx, base, until)
 	if err != nil {
 		return nil, err
@@ -68,6 +67,16 @@ func (s *Service) searchAmong(
 		found.Limit = "it is interrupted: " + trouble.GetProblem()
 	}
 	return found, nil
+}
+
+// ownUntil limits a time in the journal of a base. The cluster from which this one was restored may have gone on with that.
+func ownUntil(tx *state.Tx, base *checkpointpb.Checkpoint, until time.Time) time.Time {
+	settings := tx.For(access.Everything()).Bucket()
+	restoredAt := settings.GetRestore().GetStartedAt().AsTime()
+	if !bucket.IsOwnFolder(settings, base.GetJournal().GetFolder()) && restoredAt.Before(until) {
+		return restoredAt
+	}
+	return until
 }
 
 // lastBase returns the last of some saved checkpoints up to a time that is a base and fits, or nil.
@@ -92,14 +101,6 @@ func canBringBack(c *checkpointpb.Checkpoint, volume string) bool {
 }
 
 func (s *Service) follow(ctx context.Context, tx *state.Tx, base *checkpointpb.Checkpoint, until time.Time) (journal.Chain, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, backup.SearchLimit, fmt.Errorf("no result within %s", backup.SearchLimit))
-	defer cancel()
-	select {
-	case s.searching <- struct{}{}:
-		defer func() { <-s.searching }()
-	case <-ctx.Done():
-		return journal.Chain{}, unreadable(context.Cause(ctx))
-	}
 	if s.cfg.Follow != nil {
 		return s.cfg.Follow(base, until), nil
 	}

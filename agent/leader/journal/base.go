@@ -9,12 +9,11 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/journalpb"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/bucket/journal"
 )
 
 // This file leads the chain through the checkpoints of backups. That happens while a backup runs, because the writers
-// keep its rounds no longer. If the backup then fails, the chain still goes on from the base before.
+// need not keep its rounds any longer. If the backup then fails, the chain still goes on from the base before.
 
 // base is a checkpoint that can become a base.
 type base struct {
@@ -45,11 +44,11 @@ func (f *follower) nextBase(tx *state.Tx) *base {
 	}
 	b := &base{checkpoint: c, volumes: state.JournaledVolumes(tx, f.ref)}
 	for _, v := range b.volumes {
-		round := handover.FindSnapshot(v, c.GetId()).GetRound()
-		if round == nil {
+		s := v.Snapshot(c.GetId())
+		if s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_CACHE { // The head may be much newer by then.
 			return nil
 		}
-		b.rounds = append(b.rounds, round)
+		b.rounds = append(b.rounds, s.GetRound())
 	}
 	return b
 }

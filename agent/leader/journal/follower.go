@@ -24,15 +24,15 @@ import (
 const (
 	// stepLimit ends the upload of an entry at a store that hardly answers.
 	stepLimit = 10 * time.Minute
-	// largeLimit is journal.Journal.LargeLimit. A search must read such an entry within backup.SearchLimit, and the backup
-	// that takes the place of a larger one saves sending its bytes twice.
+	// largeLimit is journal.Journal.LargeLimit. The backup that takes the place of a larger entry saves sending its bytes
+	// twice.
 	largeLimit = 3 * time.Minute
 	// minRetry is the first pause after a failure.
 	minRetry = 500 * time.Millisecond
 	// earlyShare is the part of the interval by which entries come early, besides the time that the last one took to read:
 	// one in so many. So the data of the last entry before any moment is at most one interval older.
 	earlyShare = 20
-	// maxSegment is the size from which a new base is wanted, because each restore downloads its segment twice.
+	// maxSegment is the size from which a new base is wanted, because each restore downloads its segment.
 	maxSegment = 1 << 30
 )
 
@@ -56,6 +56,7 @@ type follower struct {
 	// cut says why no entry can follow the head, or is nil.
 	cut          error
 	segmentBytes uint64
+	indexer      journal.Indexer
 	skippedID    string        // a checkpoint that cannot become a base
 	reading      time.Duration // how long the positions and rounds of the last entry took
 	databases    positions
@@ -291,12 +292,12 @@ func (f *follower) write(ctx context.Context, e journal.Entry, rounds *rounds) e
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	bytes, err := j.Write(ctx, e, rounds.stream)
+	objects, bytes, err := f.indexer.Write(ctx, j, e, rounds.stream)
 	if err != nil {
 		f.raiseGeneration()
 		return err
 	}
-	f.task.count(1, bytes)
+	f.task.count(objects, bytes)
 	f.head = e
 	f.segmentBytes += bytes
 	return nil

@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -11,7 +13,6 @@ import (
 
 	"waypoint/api/journalpb"
 	"waypoint/internal/bucket"
-	"waypoint/internal/task"
 )
 
 // readAhead is how many entries are checked at a time. Most are small, so the store's latency decides.
@@ -29,27 +30,37 @@ func (j Journal) Segments(ctx context.Context) (segments []Segment, _ error) {
 }
 
 // list returns the names of the entries from a segment on. They reach beyond a time, unless the journal ends before it.
-func (j Journal) list(ctx context.Context, from Segment, until time.Time) ([]Name, error) {
+// It notes all objects of their segments in j.listed.
+func (j *Journal) list(ctx context.Context, from Segment, until time.Time) ([]Name, error) {
 	segments, err := j.Segments(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var names []Name
-	for _, segment := range segments {
-		if segment.Sequence < from.Sequence {
-			continue
-		}
-		for object, err := range j.Client.List(ctx, path.Join(j.dir(), segment.String())) {
+	segments = slices.DeleteFunc(segments, func(s Segment) bool { return s.Sequence < from.Sequence })
+	// A base can be a little older than the entries just before it.
+	if last := slices.IndexFunc(segments, func(s Segment) bool { return s.Time().After(until.Add(time.Minute)) }); last >= 0 {
+		segments = segments[:last+1]
+	}
+	objects := make([][]bucket.Object, len(segments))
+	failures := j.Downloads.each(ctx, len(segments), func(i int) error {
+		for object, err := range j.Client.List(ctx, path.Join(j.dir(), segments[i].String())) {
 			if err != nil {
-				return nil, err
+				return err
 			}
-			if name, ok := ParseName(strings.TrimPrefix(object.Name, j.dir()+"/")); ok {
-				names = append(names, name)
-			}
+			objects[i] = append(objects[i], object)
 		}
-		// A base can be a little older than the entries just before it.
-		if segment.Time().After(until.Add(time.Minute)) {
-			break
+		return nil
+	})
+	if err := cmp.Or(failures...); err != nil {
+		return nil, err
+	}
+	var names []Name
+	j.listed = map[string]bucket.Object{}
+	for _, object := range slices.Concat(objects...) {
+		inJournal := strings.TrimPrefix(object.Name, j.dir()+"/")
+		j.listed[inJournal] = object
+		if name, ok := ParseName(inJournal); ok {
+			names = append(names, name)
 		}
 	}
 	return withoutStale(names), nil
@@ -74,7 +85,7 @@ func (j Journal) Last(ctx context.Context, from Segment) (Entry, error) {
 
 // Chain is a series of sound entries, each of which follows the one before it.
 type Chain struct {
-	// Entries begins with that of the base, unless it is empty.
+	// Entries begins with that of the base, unless it is empty. That one has only its name.
 	Entries []Entry
 	// Fault names the missing or damaged entry at which the series ends, or is nil.
 	Fault error
@@ -99,7 +110,7 @@ func (j Journal) Follow(ctx context.Context, base Segment, until time.Time) (Cha
 		chain.Fault = nil
 	}
 	for batch := range slices.Chunk(names, readAhead) {
-		entries, failures := j.readAll(ctx, batch)
+		entries, failures := j.readAll(ctx, batch, base)
 		for i, e := range entries {
 			if failures[i] != nil && !IsFault(failures[i]) {
 				return Chain{}, failures[i]
@@ -110,7 +121,7 @@ func (j Journal) Follow(ctx context.Context, base Segment, until time.Time) (Cha
 		}
 	}
 	if following != (Name{}) {
-		e, err := j.Read(ctx, following, nil) // Its damage would not concern the time that was asked for.
+		e, err := j.readHeader(ctx, following) // Its damage would not concern the time that was asked for.
 		chain.IsCut = err == nil && e.GetParent() == ""
 		if err == nil && e.GetGapSince().AsTime().Before(until) {
 			chain.Gap = e.GetGap()
@@ -158,14 +169,30 @@ func (j Journal) untilGap(base Segment, names []Name) ([]Name, error) {
 	return names, nil
 }
 
-func (j Journal) readAll(ctx context.Context, names []Name) ([]Entry, []error) {
-	entries := make([]Entry, len(names))
-	failures := make([]error, len(names))
-	var reading task.WaitGroup
-	for i, name := range names {
-		reading.Go(func() { entries[i], failures[i] = j.Read(ctx, name, nil) })
+// readHeader is like Read, but does not download the streams of a large entry. The result may then be forged, so it is
+// only for display.
+func (j Journal) readHeader(ctx context.Context, name Name) (Entry, error) {
+	if j.listed[name.String()].Size <= smallObject {
+		return j.Read(ctx, name, nil)
 	}
-	reading.Wait()
+	enough := errors.New("the header has been read")
+	e, err := j.Read(ctx, name, func(*journalpb.Volume, io.Reader) error { return enough })
+	if errors.Is(err, enough) {
+		return e, nil
+	}
+	return e, err
+}
+
+func (j Journal) readAll(ctx context.Context, names []Name, base Segment) ([]Entry, []error) {
+	entries := make([]Entry, len(names))
+	failures := j.Downloads.each(ctx, len(names), func(i int) (err error) {
+		if names[i].Sequence == base.Sequence { // The backup has its changes, and no restore applies them.
+			entries[i] = Entry{Name: names[i], Entry: &journalpb.Entry{}}
+			return nil
+		}
+		entries[i], err = j.Read(ctx, names[i], nil)
+		return err
+	})
 	return entries, failures
 }
 
@@ -186,9 +213,19 @@ func (j Journal) Replay(
 	if end < 0 {
 		return j.fault(last, "is missing")
 	}
+	var ahead [][]byte // the contents of the next entries, if they are small
 	for i := 1; i <= end; i++ {
+		if len(ahead) == 0 {
+			ahead = make([][]byte, min(readAhead, end+1-i))
+			j.Downloads.each(ctx, len(ahead), func(k int) (err error) { // After a failure, read tries again.
+				ahead[k], err = j.fetchSmall(ctx, names[i+k])
+				return err
+			})
+		}
+		content := ahead[0]
+		ahead = ahead[1:]
 		hasStream := false
-		e, err := j.Read(ctx, names[i], func(v *journalpb.Volume, stream io.Reader) error {
+		e, err := j.read(ctx, names[i], content, func(v *journalpb.Volume, stream io.Reader) error {
 			if v.GetId() != volume.GetId() || names[i].Sequence < volume.GetSequence() {
 				return nil
 			}

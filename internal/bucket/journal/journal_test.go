@@ -154,7 +154,8 @@ func TestABadObjectIsNamedAndEndsTheChain(t *testing.T) {
 			stranger := newWritten(w.T)
 			stranger.names = w.names[:bad]
 			var forged bytes.Buffer
-			must.NoError(w, stranger.encode(&forged, stranger.next(""), func(*journalpb.Volume, io.Writer) error { return nil }))
+			e := stranger.next("")
+			must.NoError(w, stranger.encode(&forged, e.Name, e.Entry, func(*journalpb.Volume, io.Writer) error { return nil }))
 			must.NoError(w, w.Client.Put(w.Context(), w.object(w.names[bad]), &forged))
 		},
 		"not compressed": func(w *written) {
@@ -185,7 +186,7 @@ func TestNoChangeOfAnEntryPasses(t *testing.T) {
 	w := newWritten(t)
 	e := w.next("A")
 	var sound bytes.Buffer
-	must.NoError(t, w.encode(&sound, e, func(_ *journalpb.Volume, stream io.Writer) error {
+	must.NoError(t, w.encode(&sound, e.Name, e.Entry, func(_ *journalpb.Volume, stream io.Writer) error {
 		_, err := io.CopyN(stream, rand.NewChaCha8([32]byte{}), 300)
 		return err
 	}))

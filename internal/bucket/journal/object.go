@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -46,6 +47,9 @@ type Journal struct {
 	Folder, Project, Workspace string
 	// LargeLimit is how long the upload of an entry may take if that has more than SmallBytes.
 	LargeLimit time.Duration
+	Downloads  *Downloads // may be nil
+
+	listed map[string]bucket.Object // what this call has listed, by the paths in the journal; it may be nil
 }
 
 // Entry is an entry without its streams.
@@ -58,10 +62,10 @@ func root(folder string) string { return path.Join(folder, "journal") }
 
 func (j Journal) dir() string { return path.Join(root(j.Folder), j.Project, j.Workspace) }
 
-func (j Journal) object(name Name) string { return path.Join(j.dir(), name.String()) }
+func (j Journal) object(name fmt.Stringer) string { return path.Join(j.dir(), name.String()) }
 
 // signature is needed because anybody who knows the public key can encrypt an object for the bucket.
-func (j Journal) signature(name Name, content hash.Hash) string {
+func (j Journal) signature(name fmt.Stringer, content hash.Hash) string {
 	identity := bucket.IdentityOf(j.Client.Secrets(), j.Folder)
 	return bucket.Derive(identity, fmt.Sprintf("journal %q %x", j.object(name), content.Sum(nil)))
 }
@@ -69,20 +73,26 @@ func (j Journal) signature(name Name, content hash.Hash) string {
 // Write stores an entry, and returns its size after compression. It calls stream for each volume that has changed, in
 // their order. It may fail with ErrTooLarge. After any other failure, the entry may still appear.
 func (j Journal) Write(ctx context.Context, e Entry, stream func(*journalpb.Volume, io.Writer) error) (uint64, error) {
+	return j.write(ctx, e.Name, e.Entry, stream)
+}
+
+func (j Journal) write(
+	ctx context.Context, name fmt.Stringer, e *journalpb.Entry, stream func(*journalpb.Volume, io.Writer) error,
+) (uint64, error) {
 	content, w := io.Pipe()
 	compressed := &countingWriter{w: w}
 	var encoding task.WaitGroup
 	encoding.Go(func() {
-		w.CloseWithError(task.Protect(func() error { return j.encode(compressed, e, stream) }))
+		w.CloseWithError(task.Protect(func() error { return j.encode(compressed, name, e, stream) }))
 	})
-	err := j.Client.Put(ctx, j.object(e.Name), content)
+	err := j.Client.Put(ctx, j.object(name), content)
 	content.Close()
 	encoding.Wait()
 	return compressed.bytes, err
 }
 
-func (j Journal) encode(w io.Writer, e Entry, stream func(*journalpb.Volume, io.Writer) error) error {
-	header, err := proto.Marshal(e.Entry)
+func (j Journal) encode(w io.Writer, name fmt.Stringer, e *journalpb.Entry, stream func(*journalpb.Volume, io.Writer) error) error {
+	header, err := proto.Marshal(e)
 	if err != nil {
 		return err
 	}
@@ -104,7 +114,7 @@ func (j Journal) encode(w io.Writer, e Entry, stream func(*journalpb.Volume, io.
 			return err
 		}
 	}
-	if err := out.section([]byte(j.signature(e.Name, sum))); err != nil {
+	if err := out.section([]byte(j.signature(name, sum))); err != nil {
 		return err
 	}
 	return compressor.Close()
@@ -113,38 +123,51 @@ func (j Journal) encode(w io.Writer, e Entry, stream func(*journalpb.Volume, io.
 // Read returns an entry, and calls visit with each of its streams. Those may be damaged or forged unless Read succeeds.
 // Visit may be nil. IsFault tells the errors that are due to the object from those of the connection.
 func (j Journal) Read(ctx context.Context, name Name, visit func(*journalpb.Volume, io.Reader) error) (Entry, error) {
-	object, err := j.Client.Get(ctx, j.object(name))
-	if errs.Is(err, errs.NotFound) {
-		return Entry{}, j.fault(name, "is missing")
+	e, err := j.read(ctx, name, nil, visit)
+	return Entry{Name: name, Entry: e}, err
+}
+
+// read is like Read for any object of the journal. Its content is nil unless the caller has fetched that.
+func (j Journal) read(
+	ctx context.Context, name fmt.Stringer, content []byte, visit func(*journalpb.Volume, io.Reader) error,
+) (e *journalpb.Entry, err error) {
+	if content == nil {
+		content, err = j.fetchSmall(ctx, name)
 	}
-	var e Entry
+	object := io.NopCloser(bytes.NewReader(content))
+	if content == nil && err == nil {
+		object, err = j.Client.Get(ctx, j.object(name))
+	}
+	if errs.Is(err, errs.NotFound) {
+		return nil, j.fault(name, "is missing")
+	}
 	if err == nil {
 		defer object.Close()
 		e, err = j.decode(object, name, visit)
 	}
 	if errors.Is(err, bucket.ErrDamaged) || errors.Is(err, bucket.ErrOtherKey) {
-		return Entry{}, j.fault(name, "is damaged, or is not the one that the cluster has written under that name")
+		return nil, j.fault(name, "is damaged, or is not the one that the cluster has written under that name")
 	}
 	return e, err
 }
 
-func (j Journal) decode(object io.Reader, name Name, visit func(*journalpb.Volume, io.Reader) error) (Entry, error) {
+func (j Journal) decode(object io.Reader, name fmt.Stringer, visit func(*journalpb.Volume, io.Reader) error) (*journalpb.Entry, error) {
 	source := &watchedReader{r: object}
 	decompressor, err := zstd.NewReader(source, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(window))
 	if err != nil {
-		return Entry{}, err
+		return nil, err
 	}
 	defer decompressor.Close()
 	sum := sha256.New()
 	in := &sectionReader{r: io.TeeReader(io.LimitReader(bufio.NewReader(decompressor), MaxBytes), sum), source: source}
 
-	e := Entry{Name: name, Entry: &journalpb.Entry{}}
+	e := &journalpb.Entry{}
 	header, err := in.section(maxHeader)
 	if err != nil {
-		return Entry{}, err
+		return nil, err
 	}
-	if proto.Unmarshal(header, e.Entry) != nil {
-		return Entry{}, bucket.ErrDamaged
+	if proto.Unmarshal(header, e) != nil {
+		return nil, bucket.ErrDamaged
 	}
 	for _, v := range e.Changed() {
 		in.next()
@@ -155,7 +178,7 @@ func (j Journal) decode(object io.Reader, name Name, visit func(*journalpb.Volum
 			_, err = io.Copy(io.Discard, in)
 		}
 		if err != nil {
-			return Entry{}, err
+			return e, err
 		}
 	}
 	wanted := j.signature(name, sum)
@@ -174,7 +197,7 @@ func (f fault) Error() string { return string(f) }
 // IsFault reports whether an error names an entry that is missing or damaged.
 func IsFault(err error) bool { return errors.As(err, new(fault)) }
 
-func (j Journal) fault(name Name, what string) error {
+func (j Journal) fault(name fmt.Stringer, what string) error {
 	return fault("the object " + j.object(name) + " " + what)
 }
 
