@@ -56,7 +56,7 @@ cluster. If there is none, the client runs in the primary. The exit code is the 
 			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
 				return connectDatabase(ctx, env, cc, status, admin, int(port), clientArgs)
 			}
-			return withDatabase(ctx, env, conn, scope, args, run)
+			return withDatabase(ctx, env, conn, scope, args, whenStarted(env, conn, scope, run))
 		},
 	}
 }

@@ -59,7 +59,7 @@ With -output, the file is created or replaced only when the dump is complete.
 				}
 				return nil
 			}
-			return withDatabase(ctx, env, conn, scope, args, run)
+			return withDatabase(ctx, env, conn, scope, args, whenStarted(env, conn, scope, run))
 		},
 	}
 }

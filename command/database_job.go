@@ -61,6 +61,26 @@ func (opts *jobFlags) submitForDatabase(
 	return onHost.submit(ctx, env, cc, &withoutFile, spec)
 }
 
+// whenStarted returns a function for withDatabase that first starts a database which a restore has left stopped.
+func whenStarted(env *cli.Env, conn *cli.Connection, scope *cli.Scope, run databaseFunc) databaseFunc {
+	return func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
+		db := status.GetDatabase()
+		if !db.IsStopped() {
+			return run(ctx, cc, sel, status)
+		}
+		fmt.Fprintf(env.Stderr, "Starting %s, which has been stopped since a restore replaced it.\n", db.Name())
+		opts := newDataJobFlags(cli.NewFlags(), scope)
+		opts.conn = conn
+		aside := *env
+		aside.Stdout = env.Stderr // The command's own output may be a dump.
+		host, work := db.GetSpec().GetPlacement().GetRunnerHost(), &jobpb.DatabaseWork{Name: db.Name()}
+		if err := opts.submitForDatabase(ctx, &aside, cc, sel, host, jobpb.Operation_OPERATION_DATABASE_REPAIR, work); err != nil {
+			return err
+		}
+		return withDatabase(ctx, env, conn, scope, []string{db.Name()}, run)
+	}
+}
+
 func databaseRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at, as, from, image string
@@ -131,6 +151,7 @@ func databaseRepairCommand() *cli.Command {
 		Help: `A member whose machine has left the swarm moves to a free machine, or is dropped if there is none.
 A database with fewer than three members gets more as soon as there are three machines, unless its block has
 members = 1. Members on machines that are only off or drained stay. The "machine" commands do all this for you.
+The command also starts a database that has been stopped since a restore replaced it.
 
 If only one member is left, it accepts writes alone, provided that it has all confirmed writes. Otherwise the command
 fails. Then bring another machine back, restore a backup, or accept the loss with -force.

@@ -94,6 +94,7 @@ func putOrDelete(o *op, row *checkpointpb.Checkpoint) {
 		deleteCheckpoint(o, o.Checkpoint(row.GetId()))
 	} else {
 		state.Put(o.WriteTx, row)
+		dropCached(o, row, row)
 	}
 }
 
@@ -213,18 +214,18 @@ func stillRequested(o *op, list []*checkpointpb.Checkpoint) map[string]bool {
 	return stays
 }
 
-// makeRoomForSnapshot drops snapshots while a volume has many: first the oldest of scheduled backups, and then the oldest
+// makeRoomForSnapshot drops snapshots while a volume has many: first the oldest cached or scheduled ones, and then the oldest
 // from before deployments that have outlived their checkpoints. It changes v.
 func makeRoomForSnapshot(o *op, v *copiespb.Volume) {
 	const crowded = maxSnapshots - 12 // The rest is for takeovers and running jobs.
 	if !o.active(nodeVersion7) {
 		return
 	}
-	for _, kind := range []copiespb.Snapshot_Kind{copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_DEPLOYMENT} {
+	kinds := []copiespb.Snapshot_Kind{copiespb.Snapshot_KIND_CACHE, copiespb.Snapshot_KIND_SCHEDULE, copiespb.Snapshot_KIND_DEPLOYMENT}
+	for _, kind := range kinds {
 		mayGo := func(s *copiespb.Snapshot) bool {
 			isWayBack := kind == copiespb.Snapshot_KIND_DEPLOYMENT && (s.GetOfCheckpoint() || s.GetInitial())
-			isBeingRestored := s.GetId() == v.GetHandover().GetSnapshotId() && v.GetPhase() < copiespb.Volume_PHASE_STARTING
-			return s.GetKind() == kind && !isWayBack && !isBeingRestored && v.MayEvict(s) && jobNeeding(o, v)(s) == ""
+			return s.GetKind() == kind && !isWayBack && !isBeingRestored(v, s) && v.MayEvict(s) && jobNeeding(o, v)(s) == ""
 		}
 		for len(v.GetSnapshots()) >= crowded {
 			oldest := slices.IndexFunc(v.GetSnapshots(), mayGo)

@@ -19,7 +19,6 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/backup"
 )
 
@@ -99,7 +98,7 @@ func (a archivist) retention(databaseID string) time.Duration {
 }
 
 func (a archivist) has(id string) bool {
-	return a.store.Read().Checkpoint(id) != nil && handover.FindSnapshot(a.copies("data"), id) != nil
+	return a.store.Read().Checkpoint(id) != nil && a.copies("data").Snapshot(id) != nil
 }
 
 func TestAShortKeepExpiresOnlyItsOwnPartAndNotBelowTheMinimum(t *testing.T) {
@@ -252,7 +251,7 @@ func TestABackupBeforeARestoreLeavesTheBackupThatIsRestored(t *testing.T) {
 	a.keepOnMachines("present", backuppb.Reason_REASON_RESTORE)
 	restore := uploadToData()
 	restore.Files.Restore = &jobpb.FilesRestore{}
-	restore.BackupAt = handover.FindSnapshot(a.copies("data"), "chosen").GetCreatedAt()
+	restore.BackupAt = a.copies("data").Snapshot("chosen").GetCreatedAt()
 	a.running("restore", "new", restore)
 	a.keepOnMachines("meanwhile", backuppb.Reason_REASON_SCHEDULE)
 	a.evictionLeaves("chosen present meanwhile")

@@ -203,6 +203,9 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		LostVolumes:   old.GetLostVolumes(),
 		LostDatabases: old.GetLostDatabases(),
 	}
+	if job.GetSpec().TestsRestore() && state.TestsOnClones(o.Tx, c) {
+		r.Sample = o.RestoreTest(project, c.GetWorkspace()).GetSample() + 1
+	}
 	noteLacking(o, r, c)
 	present := o.WorkspaceContents(project, workspace).AppsAndData()
 	switch {

@@ -90,10 +90,11 @@ func recordRestoreTest(o *op, job *jobpb.Job) {
 		return
 	}
 	old := o.RestoreTest(project, workspace)
-	result := &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: old.GetOff()}
+	result := &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: old.GetOff(), Sample: old.GetSample()}
 	isRestored := o.WorkspaceRestore(project, spec.GetWorkspace()).GetPhase() == projectpb.Restore_PHASE_DONE
 	if job.GetState() == jobpb.State_STATE_SUCCEEDED && isRestored {
 		result.PassedAt = o.now
+		result.Sample = o.WorkspaceRestore(project, spec.GetWorkspace()).GetSample()
 		creditParts(o, c)
 	} else {
 		why := cmp.Or(job.GetError(), "the restore has not ended")
@@ -121,7 +122,7 @@ func restoreTestSet(o *op, c *commandpb.RestoreTestSet) (*commandpb.Result, erro
 	if old.GetOff() == c.GetOff() {
 		return unchanged(), nil
 	}
-	putRestoreTest(o, project, &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: c.GetOff()})
+	putRestoreTest(o, project, &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: c.GetOff(), Sample: old.GetSample()})
 	return done(), nil
 }
 

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/updatepb"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 )
 
 // This file records where restores have gone, so that no later restore brings back what they have discarded.
@@ -100,7 +99,7 @@ func branchInPlace(o *op, job *jobpb.Job) {
 	if source := o.Database(work.GetSourceId()); source != nil {
 		b.SourceAt = timeInArchive(o, source, work)
 	}
-	if handover.FindSnapshot(o.Copies(c.Volume(work.GetVolume()).GetId()), c.GetId()).GetOfUpdate() { // See branchToSnapshot.
+	if o.Copies(c.Volume(work.GetVolume()).GetId()).Snapshot(c.GetId()).GetOfUpdate() { // See branchToSnapshot.
 		b.SourceAt = nil
 	}
 	if work.IsWhole() {

@@ -58,6 +58,10 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 		row.Reason, row.Target = reasonOf(job)
 	}
 	if o.active(nodeVersion8) {
+		if row.GetKept() != nil && o.Unrestored(row.GetProject(), row.GetWorkspace()) {
+			row.Kept.AfterFailure = true
+			row.Inexact = append(row.Inexact, "a restore had replaced only a part of it")
+		}
 		row.ForJobId = job.GetSpec().GetPartOf().GetJobId()
 		row.WasDown = cmp.Or(o.Job(row.GetForJobId()), job).GetSpec().GetCheckpoint().GetRestore().GetWasDown()
 	}
@@ -149,6 +153,7 @@ func releaseCheckpointOf(o *op, job *jobpb.Job) {
 // deleteCheckpoint deletes the row of a checkpoint, and the recipes and outlines that only it has kept.
 func deleteCheckpoint(o *op, c *checkpointpb.Checkpoint) {
 	state.Delete(o.WriteTx, c)
+	dropCached(o, c, nil)
 	for _, app := range c.GetApps() {
 		releaseRecipe(o, app.GetDeploymentId())
 	}

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 )
 
 // This file keeps the checkpoints that jobs take before they change a workspace, and those of backups on the machines.
@@ -199,12 +198,14 @@ func expireCheckpoints(o *op, project, workspace string) {
 	}
 }
 
-// dropSnapshots leaves those of a copy to its original.
+// dropSnapshots leaves those of a copy to its original, and cached ones to dropCached.
 func dropSnapshots(o *op, c *checkpointpb.Checkpoint) {
 	if c.GetOriginal() != nil {
 		return
 	}
-	editSnapshots(o, c, func(*copiespb.Volume, *copiespb.Snapshot) bool { return false })
+	editSnapshots(o, c, func(_ *copiespb.Volume, s *copiespb.Snapshot) bool {
+		return s.GetKind() == copiespb.Snapshot_KIND_CACHE
+	})
 }
 
 // editSnapshots lets a function change each snapshot of a checkpoint, and say whether it stays. A snapshot that is
@@ -212,14 +213,14 @@ func dropSnapshots(o *op, c *checkpointpb.Checkpoint) {
 func editSnapshots(o *op, c *checkpointpb.Checkpoint, edit func(*copiespb.Volume, *copiespb.Snapshot) (stays bool)) {
 	for _, volume := range c.GetVolumes() {
 		v := proto.CloneOf(o.Copies(volume.GetId()))
-		s := handover.FindSnapshot(v, volume.GetSnapshotId())
+		s := v.Snapshot(volume.GetSnapshotId())
 		if s == nil {
 			continue
 		}
 		stays := edit(v, s)
 		switch {
 		case stays:
-		case v.GetHandover().GetSnapshotId() == s.GetId() && v.GetPhase() < copiespb.Volume_PHASE_STARTING:
+		case isBeingRestored(v, s):
 			s.OfCheckpoint = false
 		default:
 			v.Snapshots = slices.DeleteFunc(v.Snapshots, func(other *copiespb.Snapshot) bool { return other == s })

@@ -14,7 +14,6 @@ import (
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 )
 
 // keeper has a workspace with the volume "data". Each checkpoint has the ID of its job.
@@ -97,7 +96,7 @@ func TestAVolumeKeepsTheSnapshotOfItsOwnAppWhenTheCheckpointExpires(t *testing.T
 		k.begin(job)
 		k.succeed(job)
 	}
-	s := handover.FindSnapshot(k.copies("data"), "a")
+	s := k.copies("data").Snapshot("a")
 	if strings.Join(k.kept(), "") != "edc" || s.GetApp() != "web" || !slices.Equal(s.GetDeployments(), []string{"web/v1"}) {
 		t.Errorf("%v are kept, and the first snapshot is %v", k.kept(), s)
 	}

@@ -11,6 +11,9 @@ import (
 
 // checkConditions refuses an action that a condition of the workspace refuses. It accepts one that only has to wait.
 func checkConditions(o *op, ref state.WorkspaceRef, action state.Action, except ...state.Condition) error {
+	if callerEndsRestore(o) {
+		except = append(except, state.Restoring)
+	}
 	obstacle := o.Obstacle(ref, action, except...)
 	if obstacle == nil || obstacle.Waits {
 		return nil
@@ -20,7 +23,8 @@ func checkConditions(o *op, ref state.WorkspaceRef, action state.Action, except 
 
 // checkJobConditions is checkConditions for a job that is being submitted.
 func checkJobConditions(o *op, spec *jobpb.Spec, except ...state.Condition) error {
-	if o.caller.token == nil { // The leader's jobs fail when they record a deployment, a database or a volume.
+	// The leader's jobs fail when they record a deployment, a database or a volume.
+	if o.caller.token == nil || mayEndRestore(o, spec) {
 		except = append(except, state.Restoring)
 	}
 	isByUser := o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER

@@ -78,6 +78,13 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 	source := request.GetFillSource()
 	writer := cmp.Or(request.GetWriter(), v.GetWriter())
 	isOtherFill := source != "" && (source != v.GetFill().GetSource() || writer != v.GetWriter())
+	isFilledByJob := request.GetSeed() != nil && o.active(nodeVersion8)
+	if isFilledByJob {
+		if err := checkMayStage(o); err != nil {
+			return nil, err
+		}
+		isOtherFill = v.GetFill().GetJobId() == "" || writer != v.GetWriter() || handover.Broken(v) || request.GetSeed().GetEmpty()
+	}
 	if v.GetFill() != nil && isOtherFill && !request.GetEndFill() {
 		v.Removed = true // It has only a part of what another plain volume still has.
 		putCopies(o, v)
@@ -92,6 +99,11 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 		if err := endFill(o, v); err != nil {
 			return nil, err
 		}
+	case v.GetFill() == nil && isFilledByJob:
+		return nil, errs.New(errs.AlreadyExists, "there is a volume %s again: repeat the command", v.GetName())
+	case isFilledByJob:
+		v.Fill.JobId = wholeJob(o).GetId()
+		fallthrough
 	case v.GetFill() != nil && source != "":
 		v.Fill.Pass++
 		v.PhaseAt = o.now
@@ -140,6 +152,9 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 		}
 		v.Fill = &copiespb.Fill{Source: source, Pass: 1}
 	}
+	if seed := c.GetRequest().GetSeed(); seed != nil && o.active(nodeVersion8) {
+		v.Fill = fillOfJob(o, v, seed)
+	}
 	return addCopies(o, c.GetRequest(), v)
 }
 
@@ -149,7 +164,11 @@ func addCopies(o *op, request *copiespb.ProvideRequest, v *copiespb.Volume) (*co
 	if v.GetId() == "" || o.Copies(v.GetId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "volume id %q is empty or already in use", v.GetId())
 	}
-	if err := cmp.Or(checkFillStaysInside(o, v), checkTakesNoPlace(o, v), checkRoomForCopies(o, v)); err != nil {
+	takesPlace := checkTakesNoPlace(o, v)
+	if v.GetFill().GetJobId() != "" && o.RestoreMadeBy(o.caller.job) != nil {
+		takesPlace = nil // A restore fetches while the apps serve. The end of the fill checks again.
+	}
+	if err := cmp.Or(checkFillStaysInside(o, v), takesPlace, checkRoomForCopies(o, v)); err != nil {
 		return nil, err
 	}
 	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }
@@ -254,11 +273,14 @@ func copiesSnapshot(o *op, c *commandpb.CopiesSnapshot) (*commandpb.Result, erro
 	}
 	asked := c.GetRequest().GetSnapshot()
 	kind := asked.GetKind()
+	if kind == copiespb.Snapshot_KIND_STAGED && asked.GetId() != "" && o.active(nodeVersion8) {
+		return stageSnapshot(o, v, asked)
+	}
 	knownKind := kind >= copiespb.Snapshot_KIND_DEPLOYMENT && kind <= copiespb.Snapshot_KIND_BACKUP
 	switch {
 	case asked.GetId() == "" || !knownKind:
 		return nil, errs.New(errs.Invalid, "a snapshot needs an ID and a known kind")
-	case handover.FindSnapshot(v, asked.GetId()) != nil:
+	case v.Snapshot(asked.GetId()) != nil:
 		return unchanged(v.GetId()), nil
 	case kind == copiespb.Snapshot_KIND_DEPLOYMENT && !hasApp(o.Project(v.GetProject()), asked.GetApp()):
 		return nil, errs.New(errs.NotFound, "project %q has no app %q", v.GetProject(), asked.GetApp())

@@ -40,6 +40,11 @@ func copiesDeleteSnapshots(o *op, c *commandpb.CopiesDeleteSnapshots) (*commandp
 // It also finds a job that may return the workspace to the snapshot.
 func jobNeeding(o *op, v *copiespb.Volume) handover.JobNeeding {
 	return func(s *copiespb.Snapshot) string {
+		for _, other := range v.GetSnapshots() {
+			if other.IsOpenClone() && other.GetClone().GetOrigin().Compare(s.GetRound()) == 0 {
+				return other.GetJobId()
+			}
+		}
 		for _, c := range state.KeptCheckpoints(o.Tx, v.GetProject(), v.GetWorkspace()) {
 			returnsToIt := c.GetId() == s.GetId() || (s.GetInitial() && c.Volume(v.GetName()) == nil)
 			if job := jobNeedingCheckpoint(o, c); returnsToIt && job != "" {
@@ -65,6 +70,6 @@ func restoresFilesOf(o *op, spec *jobpb.Spec, snapshotID string) bool {
 	if spec.GetFiles().GetRestore() == nil {
 		return false
 	}
-	s := handover.FindSnapshot(o.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()), snapshotID)
+	s := o.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()).Snapshot(snapshotID)
 	return s != nil && proto.Equal(s.GetCreatedAt(), spec.GetBackupAt())
 }

@@ -34,7 +34,7 @@ func aboutRestoredCopies(o *op, c *commandpb.CopiesRestore) ([]subject, error) {
 	if o.caller.job != nil && update.GetJobId() == o.caller.job.GetId() {
 		return aboutCallingJob(o, c)
 	}
-	if returningDeployment(o, c.GetRequest()) != nil {
+	if returningDeployment(o, c.GetRequest()) != nil || installsClone(o, c.GetRequest()) {
 		return aboutCallingJob(o, c)
 	}
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER {
@@ -127,7 +127,12 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	if o.UpdateOf(o.caller.job) == nil {
+	isOfRestore := installsClone(o, request)
+	if s := v.Snapshot(request.GetSnapshotId()); s != nil && !s.IsListed() && !isOfRestore && o.active(nodeVersion8) {
+		return nil, errs.New(errs.NotFound, `volume %s has no snapshot %s: see "waypoint volume list"`, v.GetName(), request.GetSnapshotId())
+	}
+	standsAlone := o.UpdateOf(o.caller.job) == nil && !isOfRestore
+	if standsAlone {
 		if err := checkConditions(o, state.WorkspaceOf(v), state.ActionSetVolumeBack); err != nil {
 			return nil, err
 		}
@@ -135,19 +140,19 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 			return nil, err
 		}
 	}
-	if c.GetSnapshotId() == "" || handover.FindSnapshot(v, c.GetSnapshotId()) != nil {
+	if c.GetSnapshotId() == "" || v.Snapshot(c.GetSnapshotId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "snapshot id %q is empty or already in use", c.GetSnapshotId())
 	}
 	row := proto.CloneOf(v)
 	if err := world(o, v).Restore(row, request.GetSnapshotId(), c.GetSnapshotId()); err != nil {
 		return nil, err
 	}
-	if o.caller.job != nil {
+	if o.caller.job != nil && !restoresVolume(o.caller.job) {
 		row.Handover.OfUpdate = true
-		handover.FindSnapshot(row, c.GetSnapshotId()).OfUpdate = true
+		row.Snapshot(c.GetSnapshotId()).OfUpdate = true
 	}
-	if o.UpdateOf(o.caller.job) == nil {
-		branchToSnapshot(o, v, handover.FindSnapshot(v, request.GetSnapshotId()))
+	if standsAlone {
+		branchToSnapshot(o, v, v.Snapshot(request.GetSnapshotId()))
 	}
 	return saveCopies(o, row), nil
 }

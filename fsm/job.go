@@ -280,7 +280,7 @@ func checkRunner(o *op, id string, job *jobpb.Job) error {
 	case !matchesTarget(runner, job.GetSpec().GetTarget()) && !(o.active(nodeVersion3) && o.RestoresHere(runner, job)):
 		return errs.New(errs.Conflict, "the job is not for runner %s", id)
 	case !job.GetSpec().NeedsSlot() && o.active(nodeVersion5):
-	case runner.GetSlots() > 0 && o.SlotsInUse(id) >= int(runner.GetSlots()):
+	case runner.GetSlots() > 0 && state.FreeSlots(o.Tx, runner, job.GetSpec()) <= 0:
 		return errs.New(errs.Conflict, "runner %s has all the work it can take", id)
 	}
 	return nil
@@ -327,6 +327,9 @@ func jobStage(o *op, c *commandpb.JobStage) (*commandpb.Result, error) {
 	noteCommit(o, row, c.GetStage().GetCommit())
 	if proto.Equal(row, job) {
 		return unchanged(job.GetId()), nil
+	}
+	if o.active(nodeVersion8) {
+		row.ProgressedAt = o.now
 	}
 	state.Put(o.WriteTx, row)
 	return done(job.GetId()), nil

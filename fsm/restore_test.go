@@ -15,7 +15,6 @@ import (
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/backup"
 	"waypoint/internal/ids"
 )
@@ -64,7 +63,7 @@ func TestManyRestoresOfAVolumeKeepItsFilesFromBeforeTheFirst(t *testing.T) {
 			m.pass(time.Minute)
 			m.takeSnapshot(fmt.Sprint("r", i), copiespb.Snapshot_KIND_RESTORE, i+1)
 		}
-		has := func(id string) bool { return handover.FindSnapshot(m.copies("data"), id) != nil }
+		has := func(id string) bool { return m.copies("data").Snapshot(id) != nil }
 		if has("r0") != want || has("r3") != want || has("r1") {
 			t.Errorf("in version %d, the snapshots are %v", version, m.copies("data").GetSnapshots())
 		}

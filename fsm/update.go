@@ -50,6 +50,9 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 	case row == nil:
 		return unchanged(), nil
 	case next == updatepb.Phase_PHASE_UNSPECIFIED:
+		if c.GetStep() == updatepb.Step_STEP_COMMIT {
+			endRestoreByUndo(o)
+		}
 		branchAfterUpdate(o, row, c.GetStep())
 		settleCheckpoint(o, row, c.GetStep())
 		endUpdate(o, o.UpdateOf(o.caller.job))
@@ -78,9 +81,8 @@ func newUpdate(o *op, job *jobpb.Job) (*updatepb.Update, error) {
 		return nil, err
 	}
 	// The job may have been queued before a restore failed. Its revert would start apps whose writes no undo has.
-	obstacle := o.Obstacle(state.WorkspaceOf(spec), state.ActionOperate, state.InTest)
-	if obstacle != nil && o.active(nodeVersion8) {
-		return nil, errs.New(errs.Conflict, "%s", obstacle.Reason)
+	if err := checkConditions(o, state.WorkspaceOf(spec), state.ActionOperate, state.InTest); err != nil && o.active(nodeVersion8) {
+		return nil, err
 	}
 	u := &updatepb.Update{
 		Id: job.GetId(), JobId: job.GetId(), Project: spec.GetProject(), Workspace: spec.GetWorkspace(), StartedAt: o.now,

@@ -14,7 +14,6 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 )
 
 // This file has what the jobs that fork and destroy a workspace do to its volumes. The copy of a volume gets its record
@@ -111,7 +110,7 @@ func forkCopies(o *op, spec *jobpb.Spec, source *copiespb.Volume, c *commandpb.V
 	}
 	origin := &copiespb.Origin{Id: source.GetId(), Generation: source.GetGeneration()}
 	if id := c.GetRequest().GetSnapshotId(); id != "" {
-		origin.Round = handover.FindSnapshot(source, id).GetRound()
+		origin.Round = source.Snapshot(id).GetRound()
 		if origin.GetRound() == nil {
 			return nil, errs.New(errs.NotFound, "volume %s no longer has the snapshot %.32q: try again", name, id)
 		}

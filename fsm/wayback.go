@@ -10,7 +10,6 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 )
 
 // This file records the way back of a deployment outside of an atomic update. It is in the state, so that the job which
@@ -62,7 +61,7 @@ func findSnapshots(o *op, c *commandpb.DeploymentStart, d *deploymentpb.Deployme
 		if err != nil {
 			return err
 		}
-		if c.GetSnapshotId() == "" || handover.FindSnapshot(v, c.GetSnapshotId()) != nil {
+		if c.GetSnapshotId() == "" || v.Snapshot(c.GetSnapshotId()) != nil {
 			return errs.New(errs.AlreadyExists, "snapshot id %q is empty or already in use", c.GetSnapshotId())
 		}
 		snapshot := &copiespb.Snapshot{

@@ -12,7 +12,6 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/fsm/state/handover"
 )
 
 // withData returns a deployment of the app "web" that writes to the volume "data".
@@ -75,7 +74,7 @@ func TestTheJobAfterALostOneTakesTheWayBack(t *testing.T) {
 	}
 	k.ok(k.as(token, &commandpb.DeploymentDestroy{Id: "new", Fence: fenceOf("cleanup", 1)}))
 	v := k.copies("data")
-	failed := handover.FindSnapshot(v, "failed")
+	failed := v.Snapshot("failed")
 	if v.GetBase().GetSequence() != 7 || failed.GetRound().GetSequence() != 9 || failed.HasServed() || len(k.kept()) > 0 {
 		t.Errorf("the volume begins with %v, the failed files are %v, and %v are kept", v.GetBase(), failed, k.kept())
 	}
@@ -84,7 +83,7 @@ func TestTheJobAfterALostOneTakesTheWayBack(t *testing.T) {
 func TestAWayBackDoesNotUseACheckpointFromBeforeTheStop(t *testing.T) {
 	k := newKeeper(t)
 	way := k.startLate(withData("new"), "")
-	if way.GetSnapshots()["data"] != "own" || handover.FindSnapshot(k.copies("data"), "own").GetVersion() != 1 {
+	if way.GetSnapshots()["data"] != "own" || k.copies("data").Snapshot("own").GetVersion() != 1 {
 		t.Errorf("the way back is %v, and the volume has %v", way, k.copies("data").GetSnapshots())
 	}
 }

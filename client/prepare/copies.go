@@ -61,7 +61,7 @@ func describeLack(v *copiespb.Volume, holder *copiespb.Holder, now time.Time) st
 // Restorable returns the snapshots to which a volume can go back, newest first.
 func Restorable(v *copiespb.Volume) (list []*copiespb.Snapshot) {
 	for _, s := range slices.Backward(v.GetSnapshots()) {
-		if s.GetKind() != copiespb.Snapshot_KIND_BACKUP && s.GetRound() != nil {
+		if s.IsListed() {
 			list = append(list, s)
 		}
 	}

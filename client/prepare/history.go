@@ -4,13 +4,16 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/historypb"
+	"waypoint/api/journalpb"
 	"waypoint/client"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/internal/backup"
 )
 
@@ -61,4 +64,32 @@ func hasTarget(b *historypb.Backup) bool {
 		return slices.ContainsFunc(b.GetVolumes(), func(v *historypb.Volume) bool { return v.GetName() == name })
 	}
 	return slices.Contains(b.GetDatabases(), name)
+}
+
+// Timeline returns what the journal of a workspace has, or nil if the servers are too old to say. It gives up on a slow bucket.
+func Timeline(ctx context.Context, cc grpc.ClientConnInterface, project, workspace string) (*journalpb.Timeline, error) {
+	const limit = 8 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	request := &journalpb.TimelineRequest{Project: project, Workspace: workspace}
+	timeline, err := journalpb.NewJournalServiceClient(cc).GetTimeline(ctx, request, client.Waits(limit))
+	switch {
+	case errs.Is(err, errs.Unimplemented):
+		return nil, nil
+	case err != nil && ctx.Err() != nil:
+		return nil, errs.New(errs.Deadline, "the journal could not be read within %s", limit)
+	}
+	return timeline, err
+}
+
+// DescribeMark returns a text such as "1204 files deleted in volume uploads".
+func DescribeMark(m *journalpb.Mark) string {
+	var parts []string
+	if m.GetDeleted() > 0 {
+		parts = append(parts, amount.Count(int(m.GetDeleted()), "file")+" deleted")
+	}
+	if m.GetChanged() > 0 {
+		parts = append(parts, amount.Count(int(m.GetChanged()), "file")+" changed")
+	}
+	return strings.Join(parts, " and ") + " in volume " + m.GetVolume()
 }

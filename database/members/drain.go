@@ -61,7 +61,7 @@ func waitingOn(
 ) []string {
 	var lines []string
 	for _, db := range tx.Databases(nil) {
-		if db.GetState() != databasepb.State_STATE_READY {
+		if db.GetState() != databasepb.State_STATE_READY || db.IsStopped() {
 			continue
 		}
 		status := Status(tx, db, now)

@@ -15,7 +15,7 @@ import (
 // there are machines for them. hosts names all machines of the swarm, also those that are off or drained.
 func NeedsRepair(db *databasepb.Database, hosts []string) bool {
 	placement := db.GetSpec().GetPlacement()
-	if db.GetState() != databasepb.State_STATE_READY || placement.GetSwarm() == "" {
+	if db.GetState() != databasepb.State_STATE_READY || placement.GetSwarm() == "" || db.IsStopped() {
 		return false
 	}
 	remaining := 0
@@ -77,7 +77,7 @@ func swarmHosts(tx *state.Tx) []string {
 func lacksSynchrony(tx *state.Tx, db *databasepb.Database) bool {
 	hasReplicas := db.GetState() == databasepb.State_STATE_READY && len(db.GetSpec().GetPlacement().GetMembers()) > 1
 	_, synchronous := Observe(tx, db)
-	return hasReplicas && !synchronous && !engines.TraitsOf(db).Asynchronous
+	return hasReplicas && !db.IsStopped() && !synchronous && !engines.TraitsOf(db).Asynchronous
 }
 
 func isBeingRepaired(tx *state.Tx, db *databasepb.Database) bool {

@@ -70,7 +70,7 @@ func FormerPrimary(tx *state.Tx, status *databasepb.Status) (int, time.Time) {
 // Alarm says what is wrong with a database's backups. Changes are archived all the time, so unlike with a volume,
 // each failure is an alarm until a backup has worked again.
 func Alarm(db *databasepb.Database, now time.Time) backup.Alarm {
-	if db.GetSpec().GetDisposable() {
+	if db.GetSpec().GetDisposable() || db.IsStopped() {
 		return backup.Alarm{}
 	}
 	if db.GetState() == databasepb.State_STATE_CREATING { // no backup is due yet, however long a restore takes
@@ -114,6 +114,8 @@ func summarize(status *databasepb.Status) (text string, healthy bool) {
 	switch {
 	case state == databasepb.State_STATE_DESTROYING:
 		return "being destroyed", false
+	case status.GetDatabase().IsStopped():
+		return fmt.Sprintf(`stopped since a restore replaced it; "waypoint database repair %s" starts it`, status.GetDatabase().Name()), true
 	case status.GetDatabase().GetRename().GetPending():
 		return withProblems(`not restarted under this name yet: repeat "waypoint database replace"`), false
 	case primary == nil && state == databasepb.State_STATE_CREATING:

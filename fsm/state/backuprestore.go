@@ -44,6 +44,39 @@ func (tx *Tx) RestoreMadeBy(job *jobpb.Job) *projectpb.Restore {
 	return r
 }
 
+// UndoObstacle says why the return to a kept checkpoint cannot end a restore that has left its workspace with only a part
+// of its data. It returns "" if that return replaces all of the data, and a failure would start no app.
+func UndoObstacle(tx *Tx, c *checkpointpb.Checkpoint) string {
+	ref := WorkspaceOf(c)
+	r := tx.WorkspaceRestore(ref.Project, ref.Workspace)
+	job := tx.Job(r.GetJobId())
+	present := tx.DraftCheckpoint(ref.Project, ref.Workspace)
+	switch {
+	case tx.Meta().NodeVersion < 8:
+		return "that needs release 0.6 on all servers"
+	case c.GetKept() == nil || r.GetCheckpointId() == "" || tx.IsDisposable(ref.Project, ref.Workspace):
+		return "the workspace has had no data of its own"
+	case job != nil && !JobEnded(job):
+		return "job " + job.GetId() + " is still at work"
+	case r.GetPhase() == projectpb.Restore_PHASE_DEPLOYING:
+		return ""
+	case len(present.GetApps()) > 0:
+		return `it has not destroyed all apps yet, which "waypoint destroy" does`
+	}
+	for _, v := range present.GetVolumes() {
+		if c.Volume(v.GetName()).GetId() == "" && !tx.Project(ref.Project).LeavesOut(ref.Workspace, v.GetName()) {
+			return "the backup lacks volume " + v.GetName()
+		}
+	}
+	for _, db := range present.GetDatabases() {
+		spec := db.GetRecord().GetSpec()
+		if c.Database(db.GetName()).GetLsn() == "" && !spec.GetReplaced() && !spec.GetCache() && !spec.GetLeftOut() {
+			return "the backup lacks database " + db.GetName()
+		}
+	}
+	return ""
+}
+
 // RepositoryAAD returns the associated data that the secrets of a checkpoint's repositories are sealed with.
 func RepositoryAAD(checkpointID string) []byte {
 	return []byte("checkpoint-repository/" + checkpointID)

@@ -67,17 +67,41 @@ func (tx *Tx) TestObstacle(c *checkpointpb.Checkpoint) string {
 	if fork := tx.TestFork(); fork != nil {
 		return "the test in workspace " + fork.GetWorkspace() + " must end and be removed first"
 	}
-	return tx.lackOfRoom(c)
+	return tx.lackOfRoom(c, TestsOnClones(tx, c))
+}
+
+// TestsOnClones reports whether the machines lack the room to test a checkpoint with all files from the bucket.
+func TestsOnClones(tx *Tx, c *checkpointpb.Checkpoint) bool {
+	return MakesClones(tx) && tx.lackOfRoom(c, false) != ""
+}
+
+// roomForFiles returns the bytes that the test of a checkpoint's volumes needs on a disk, and in a store.
+func roomForFiles(tx *Tx, c *checkpointpb.Checkpoint, onClones bool) (disk, store uint64) {
+	for _, v := range c.GetVolumes() {
+		present := tx.Copies(v.GetId())
+		switch {
+		case !MakesClones(tx): // They are fetched first, and then copied into their volumes.
+			disk += 2 * v.GetBytes()
+			store += 2 * v.GetBytes()
+		case v.GetId() == "":
+			disk += v.GetBytes()
+		case !onClones || !tx.IsInUse(present) || present.Damage(present.GetWriter()) != nil:
+			store += v.GetBytes() + v.GetBytes()/2 // The store keeps a reserve, and the journal is replayed in a clone.
+		}
+	}
+	return disk, store
 }
 
 // lackOfRoom says what the machines lack for a copy of a workspace, or returns "". Any of them may get all of it.
-func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
+func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint, onClones bool) string {
 	for _, m := range tx.Machines() {
 		if m.GetDownSince() != nil || tx.Drained(m.GetName()) || !tx.HasBackupRunner(m.GetName()) {
 			return "machine " + m.GetName() + " takes no work, so the others have no room to spare"
 		}
 	}
-	var memory, disk, files uint64 = testSpareMemory, testSpareDisk, 0
+	var memory uint64 = testSpareMemory
+	disk, store := roomForFiles(tx, c, onClones)
+	disk += testSpareDisk
 	for _, app := range c.GetApps() {
 		d := tx.Deployment(app.GetDeploymentId())
 		memory += uint64(instanceMemory(d)) * uint64(max(d.GetInstances(), 1))
@@ -86,13 +110,9 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
 		memory += testDatabaseMemory
 		disk += db.GetBytes()
 	}
-	for _, v := range c.GetVolumes() {
-		files += v.GetBytes()
-	}
 	for _, image := range c.GetImages() {
 		disk += image.GetBytes()
 	}
-	disk += 2 * files // They are fetched first, and then copied into their volumes.
 	for _, m := range tx.Machines() {
 		lacks := func(bytes uint64, what string) string {
 			return fmt.Sprintf("it needs %s of %s, and machine %s has less", amount.Bytes(bytes), what, m.GetName())
@@ -102,8 +122,8 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
 			return lacks(memory, "free memory")
 		case facts.GetDiskFreeBytes() < disk:
 			return lacks(disk, "free disk space")
-		case storeSpace(facts).Free < handover.Bounded(2*files):
-			return lacks(2*files, "room in the store of volumes")
+		case storeSpace(facts).Free < handover.Bounded(store):
+			return lacks(store, "room in the store of volumes")
 		}
 	}
 	return ""

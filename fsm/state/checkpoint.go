@@ -9,7 +9,6 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/fsm/state/handover"
 )
 
 func checkpointTable() *table[*checkpointpb.Checkpoint] {
@@ -73,7 +72,7 @@ func (tx *Tx) CheckpointSavedBy(job *jobpb.Job) *checkpointpb.Checkpoint {
 
 // HasSnapshotOf reports whether a volume with copies still has the snapshot that a checkpoint names.
 func (tx *Tx) HasSnapshotOf(v *checkpointpb.Volume) bool {
-	return handover.FindSnapshot(tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound() != nil
+	return tx.Copies(v.GetId()).Snapshot(v.GetSnapshotId()).GetRound() != nil
 }
 
 // KeptCheckpoints is like Checkpoints for those that outlive their jobs without a bucket, in the reverse order.

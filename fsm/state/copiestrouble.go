@@ -178,6 +178,12 @@ func lagging(v *copiespb.Volume, world handover.World) (troubles []Trouble) {
 		case world.Down(v, name):
 			troubles = append(troubles, Trouble{TroubleBehind, "the copy on " + name + " does not answer",
 				`bring that machine back, or use "waypoint machine replace" if it is gone for good`, []string{name}})
+		case at >= 0 && lags[at].GetFirstCopy() != nil:
+			first := lags[at].GetFirstCopy()
+			text := fmt.Sprintf("the copy on %s is getting all files, and has %s of about %s in attempt %d%s", name,
+				amount.Bytes(first.GetBytes()), amount.Bytes(v.Bytes()), first.GetAttempt(), inParentheses(lags[at].GetProblem()))
+			troubles = append(troubles, Trouble{TroubleBehind, text,
+				"keep both machines running, because a first copy begins again after any break", []string{name}})
 		case at >= 0:
 			behind := amount.Span(max(world.Now.Sub(lags[at].GetSince().AsTime()), time.Second))
 			text := fmt.Sprintf("the copy on %s is %s behind%s", name, behind, inParentheses(lags[at].GetProblem()))

@@ -229,19 +229,16 @@ func (tx *Tx) JobsWorkedOn(runnerID string) []*jobpb.Job {
 	return slices.Collect(tx.tables.jobs.ascend(tx, "working", key{}.str(runnerID)))
 }
 
-// SlotsInUse returns how many slots of a runner its running jobs occupy.
-func (tx *Tx) SlotsInUse(runnerID string) int {
-	return len(slices.DeleteFunc(tx.JobsWorkedOn(runnerID), func(j *jobpb.Job) bool { return !j.GetSpec().OccupiesSlot() }))
-}
-
-// JobsEndedBeyond skips the keep jobs that ended last, and lists at most limit of the jobs that ended earlier.
+// JobsEndedBeyond skips the keep jobs that ended last, and lists at most limit of the jobs that ended earlier. Since node
+// version 8, the jobs that the cluster runs by itself count apart, so that they push out no deployment.
 func (tx *Tx) JobsEndedBeyond(keep, limit int) []*jobpb.Job {
 	var list []*jobpb.Job
-	skipped := 0
+	skipped := map[bool]int{}
 	for j := range tx.tables.jobs.descend(tx, "ended", nil) {
+		isRoutine := tx.Meta().NodeVersion >= 8 && (j.GetSpec().IsPart() || j.GetCreatedBy() == "" && !j.GetSpec().ChangesVersion())
 		switch {
-		case skipped < keep:
-			skipped++
+		case skipped[isRoutine] < keep:
+			skipped[isRoutine]++
 		case len(list) < limit:
 			list = append(list, j)
 		default:

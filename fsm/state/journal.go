@@ -175,6 +175,7 @@ func AtPoint(tx *Tx, c *checkpointpb.Checkpoint, point *journalpb.Point) *checkp
 		if first := base.Volume(v.GetName()); first.GetId() == v.GetId() && first.GetRepository().GetStore().GetGateway() {
 			v.Repository = proto.CloneOf(first.GetRepository())
 			v.BackupId = first.GetBackupId()
+			v.SnapshotId = first.GetSnapshotId()
 		}
 	}
 	for _, db := range c.GetDatabases() {

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/internal/backup"
 )
 
 // SitesToRestore lists the workspaces that a restore from this state would have to bring back, by project and name.
@@ -52,6 +53,7 @@ func (tx *Tx) siteToRestore(project *projectpb.Project, workspace string) *bucke
 			site.CheckpointId, site.TakenAt = c.GetId(), c.GetTakenAt()
 			last := cmp.Or(LastOutline(tx, c), c)
 			site.HasVolumes, site.HasDatabases = len(last.GetVolumes()) > 0, len(last.GetDatabases()) > 0
+			site.Bytes = backup.Bytes(c)
 			site.HasJournal = c.GetJournal() != nil
 			site.LeftOut = slices.Concat(c.GetLeftOut(), lackingIn(c, last, has), site.LeftOut)
 			break

@@ -286,3 +286,17 @@ func TestTokensEndByExpiryOrRevocation(t *testing.T) {
 		t.Error("a missing row is not nil")
 	}
 }
+
+func TestScheduledJobsPushOutNoDeployment(t *testing.T) {
+	s := New()
+	commit(s, func(w *WriteTx) {
+		w.SetNodeVersion(8)
+		for i, operation := range []jobpb.Operation{
+			jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_WORKSPACE_BACKUP, jobpb.Operation_OPERATION_WORKSPACE_BACKUP,
+		} {
+			spec := &jobpb.Spec{Operation: operation, Project: "p", Workspace: "w"}
+			Put(w, &jobpb.Job{Id: fmt.Sprint(i), Spec: spec, State: jobpb.State_STATE_SUCCEEDED, EndedAt: at(int64(i + 1))})
+		}
+	})
+	want(t, "beyond one", idsOf(s.Read().JobsEndedBeyond(1, 9)), []string{"1"})
+}

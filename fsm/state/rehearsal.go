@@ -29,7 +29,7 @@ func (tx *Tx) RehearsalObstacle(fork *projectpb.Fork, runner *runnerpb.Runner) s
 	case runner != nil && tx.Machine(runner.GetHost()) == nil:
 		return runner.GetHost() + " is no machine of the cluster: add -remote"
 	}
-	return tx.lackOfRoom(c)
+	return tx.lackOfRoom(c, false)
 }
 
 // HostsOwner returns the app under whose hosts an app expects requests. That is the app itself, except in a rehearsal,

@@ -9,10 +9,8 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
-	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/backup"
 )
 
@@ -62,8 +60,8 @@ func RestoreSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
 
 func snapshotAsSource(tx *Tx, spec *jobpb.Spec) *checkpointpb.Checkpoint {
 	v := tx.CopiesNamed(spec.GetProject(), spec.GetWorkspace(), spec.GetCheckpoint().GetRestore().GetVolume())
-	s := handover.FindSnapshot(v, spec.GetCheckpoint().GetId())
-	if s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
+	s := v.Snapshot(spec.GetCheckpoint().GetId())
+	if !s.IsListed() {
 		return nil
 	}
 	return &checkpointpb.Checkpoint{

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/internal/task"
+	"waypoint/machine/btrfs"
 )
 
 // This file has what a writer does beside rounds: it shows the volume, serves the requests of jobs, and reports.
@@ -69,7 +70,13 @@ func (w *writer) showSnapshots(v *copiespb.Volume) (err error) {
 		listed = append(listed, s.GetId())
 		if r := roundOf(s.GetRound()); w.history.all().has(r) {
 			err = errors.Join(err, paths.add(w.id, s.GetId(), w.files.SnapshotPath(r.name())))
+		} else if s.IsOpenClone() {
+			err = errors.Join(err, paths.add(w.id, s.GetId(), btrfs.Clone{Volume: w.files, ID: s.GetId()}.Path()))
 		}
+	}
+	if v.GetFill().GetJobId() != "" {
+		listed = append(listed, copiespb.FillID)
+		err = errors.Join(err, paths.add(w.id, copiespb.FillID, w.files.LivePath(w.generation)))
 	}
 	return errors.Join(err, paths.removeExcept(w.id, listed...))
 }
@@ -78,7 +85,9 @@ func (l *ledger) lags(now time.Time) []*copiespb.Lag {
 	var lags []*copiespb.Lag
 	for _, machine := range slices.Sorted(maps.Keys(l.copies)) {
 		if c := l.copies[machine]; c.lateBy(now) >= lagLimit {
-			lags = append(lags, &copiespb.Lag{Machine: machine, Since: timestamppb.New(c.owesSince), Problem: c.problem})
+			lags = append(lags, &copiespb.Lag{
+				Machine: machine, Since: timestamppb.New(c.owesSince), Problem: c.problem, FirstCopy: c.firstCopy.proto(),
+			})
 		}
 	}
 	return lags
@@ -112,7 +121,7 @@ func lostSnapshots(v *copiespb.Volume, stored rounds) (ids []string) {
 func (w *writer) takeSnapshots(ctx context.Context) error {
 	for ctx.Err() == nil {
 		v := w.volume()
-		at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetRound() == nil })
+		at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetRound() == nil && s.GetClone() == nil })
 		if at < 0 || v.GetGeneration() != w.generation {
 			w.awaitNews(ctx, v, time.Hour)
 			continue
@@ -167,7 +176,7 @@ func (w *writer) fill(ctx context.Context) error {
 			continue
 		}
 		var err error
-		if v.GetFill().GetOrigin() == nil { // A fork has had its files since it was opened.
+		if v.GetFill().GetSource() != "" { // A fork has had its files since it was opened, and a job writes its own.
 			err = fillUntilFull(ctx, w, v)
 		}
 		if err == nil {

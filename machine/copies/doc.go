@@ -16,6 +16,11 @@
 // apps, its containers are cut off from those of the other machines. A store that hangs counts as a lost machine, but
 // one that is only slow does not.
 //
+// # Clones
+//
+// A restore builds its files in a clone on the writer, while the apps serve. The clone then becomes a round that counts as
+// older than all others, the copies get it as a difference to its origin, and a handover installs it like any snapshot.
+//
 // # Damage
 //
 // Three checks complement each other. The error counters of btrfs show reads that have failed, a scrub finds bad blocks

@@ -50,7 +50,7 @@ func (s *Service) evictSnapshots(ctx context.Context) error {
 	e := &evictor{service: s, refusedAt: map[string]time.Time{}}
 	wasShort := false
 	for task.Sleep(ctx, evictInterval+btrfs.UntilNextLook()) == nil {
-		isShort := e.shortage() > 0
+		isShort := max(e.shortage(), e.cacheShortage()) > 0
 		if isShort && wasShort {
 			e.makeRoom(ctx)
 		}
@@ -84,6 +84,27 @@ func (e *evictor) shortage() uint64 {
 	return shortage
 }
 
+// cacheShortage is like shortage, for the cached snapshots, which go earlier.
+func (e *evictor) cacheShortage() uint64 {
+	for _, v := range e.service.cluster.get().volumes {
+		if slices.ContainsFunc(v.GetSnapshots(), isCached) && time.Since(e.freedAt) >= evictInterval {
+			return e.service.own.get().store.Usage().CacheExcess()
+		}
+	}
+	return 0
+}
+
+func isCached(s *copiespb.Snapshot) bool { return s.GetKind() == copiespb.Snapshot_KIND_CACHE }
+
+// due returns the candidates that should go now. No backup goes while a cached snapshot holds room.
+func (e *evictor) due(candidates []candidate, room btrfs.Room) []candidate {
+	cached := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return !isCached(c.snapshot) })
+	if len(cached) > 0 {
+		return chooseOldest(cached, max(e.shortage(), e.cacheShortage()))
+	}
+	return choose(candidates, e.shortage(), room)
+}
+
 // overflows reports whether the last round of a receiver, which may be nil, did not fit. Such a round leaves nothing
 // behind, so the usage does not show it.
 func (e *evictor) overflows(r *receiver) bool {
@@ -107,7 +128,7 @@ func (e *evictor) makeRoom(ctx context.Context) {
 		h.warn(ctx, "failed to measure the snapshots", err)
 		candidates = append(candidates, found...)
 	}
-	if len(choose(candidates, 1, store.Room())) == 0 {
+	if len(e.due(candidates, store.Room())) == 0 {
 		_ = task.Sleep(ctx, snapshotShare*time.Since(began))
 		return
 	}
@@ -115,7 +136,7 @@ func (e *evictor) makeRoom(ctx context.Context) {
 	defer cancel()
 	candidates[0].holder.warn(ctx, "failed to wait for the room of deleted rounds", store.AwaitCleaner(cleaning))
 	ids := map[*holder][]string{}
-	for _, c := range choose(candidates, e.shortage(), store.Room()) {
+	for _, c := range e.due(candidates, store.Room()) {
 		ids[c.holder] = append(ids[c.holder], c.snapshot.GetId())
 	}
 	for h := range ids {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,8 @@ type history struct {
 	isTorn   bool      // the rounds of the siblings were not of one instant then
 
 	tornWarning rate.Sometimes
+	// sendsClone is true while a copy gets the round of a clone. The others go on confirming writes meanwhile.
+	sendsClone atomic.Bool
 
 	mu        sync.Mutex
 	stored    rounds
@@ -125,18 +128,22 @@ func (h *history) has(machine string, r round) bool {
 	return h.copies[machine].has(r)
 }
 
-// missing returns the newest named round that a copy lacks, or no round.
+// missing returns the newest named round that a copy lacks and can get now, or no round.
 func (h *history) missing(machine string) round {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return namedRounds(h.volume()).shared(h.stored).without(h.copies[machine]).newest()
+	r := namedRounds(h.volume()).shared(h.stored).without(h.copies[machine]).newest()
+	if r.generation == cloneGeneration && h.sendsClone.Load() {
+		return round{}
+	}
+	return r
 }
 
 // plan says how a round gets to a copy. The rounds of the transfer are kept until release is called.
 func (h *history) plan(machine string, r round) (t transfer, release func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	parent := h.stored.shared(h.copies[machine]).newest()
+	parent := parentOf(r, h.stored.shared(h.copies[machine]), h.volume())
 	release = h.use(r, parent)
 	return transfer{round: r, parent: parent, keep: h.needed()}, release
 }

@@ -58,6 +58,7 @@ type copyState struct {
 
 	backlog      int64         // the bytes that the preferred copy has got since this copy's last round
 	lastTransfer time.Duration // how long that round took to send and to store
+	firstCopy    firstCopy
 
 	hasOwnFault bool      // the problem is not one of the connection, which all volumes share
 	awaitsRound bool      // the writer is taking the round that the copy gets next

@@ -1,6 +1,8 @@
 package copies
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,8 +26,9 @@ func (p paths) add(id, snapshotID, target string) error {
 	if err := os.MkdirAll(string(p), 0o700); err != nil {
 		return fmt.Errorf("show the volume: %w", err)
 	}
-	_ = os.Remove(path) // If the link stays, the next call says so.
-	if err := os.Symlink(target, path); err != nil {
+	// Two goroutines may show the same snapshot, and a container may be looking for it.
+	draft := filepath.Join(string(p), "."+rand.Text())
+	if err := cmp.Or(os.Symlink(target, draft), os.Rename(draft, path)); err != nil {
 		return fmt.Errorf("show the volume: %w", err)
 	}
 	return nil

@@ -3,6 +3,7 @@ package copies
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -112,6 +113,7 @@ func agrees(a, b *copiespb.Holding) bool {
 		a.GetHung() == b.GetHung() && proto.Equal(a.GetIntegrity(), b.GetIntegrity()) &&
 		equalSubpaths(a.GetSubpaths(), b.GetSubpaths()) && a.GetShortage().GetStage() == b.GetShortage().GetStage() &&
 		a.GetCopiedCheckpoint() == b.GetCopiedCheckpoint() &&
+		slices.EqualFunc(a.GetClones(), b.GetClones(), func(x, y *copiespb.CloneReport) bool { return proto.Equal(x, y) }) &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

@@ -219,6 +219,12 @@ func (s *sender) followUp(ctx context.Context, r round) error {
 		return s.trimIfDue(ctx, r)
 	case named.compare(r) > 0:
 		return nil // It would overtake the rounds of the siblings, so it waits for the next update.
+	case named.generation == cloneGeneration:
+		if s.writer.history.sendsClone.Swap(true) {
+			return nil
+		}
+		defer s.writer.stir()
+		defer s.writer.history.sendsClone.Store(false)
 	}
 	s.writer.note(func(l *ledger) { l.ask(s.copy.machine, time.Now()) })
 	return s.send(ctx, named, nil)
@@ -270,13 +276,23 @@ func (s *sender) send(ctx context.Context, r round, batch *linkpb.Batch) error {
 	sent := &meter{traffic: &s.writer.service.traffic, machine: s.copy.machine}
 	defer sent.close()
 	t.batch = batch
-	t.onPiece = sent.count
-	has, err := s.copy.send(ctx, s.writer.files, s.refusals.adapt(t))
+	t = s.refusals.adapt(t)
+	t.onPiece = func(bytes int) {
+		isFirstPiece := sent.bytes == 0
+		sent.count(bytes)
+		if t.parent.isZero() {
+			s.writer.note(func(l *ledger) { l.copies[s.copy.machine].firstCopy.note(sent.bytes, isFirstPiece) })
+		}
+	}
+	has, err := s.copy.send(ctx, s.writer.files, t)
 	s.refusals.note(err)
 	if err == nil {
 		s.learn(has)
 		s.sentAt = time.Now()
-		s.writer.note(func(l *ledger) { noteTransfer(l, s.copy.machine, sent.bytes, time.Since(began)) })
+		s.writer.note(func(l *ledger) {
+			noteTransfer(l, s.copy.machine, sent.bytes, time.Since(began))
+			l.copies[s.copy.machine].firstCopy = firstCopy{}
+		})
 	}
 	return err
 }

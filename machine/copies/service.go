@@ -129,7 +129,7 @@ func (s *Service) Run(ctx context.Context) error {
 // measureStore may wait for the store's disk.
 func (s *Service) measureStore() *copiespb.StoreFacts {
 	o := s.own.get()
-	facts := &copiespb.StoreFacts{Problem: describe(errors.Join(o.linkError, o.storeError)), ShowsSubpaths: true}
+	facts := &copiespb.StoreFacts{Problem: describe(errors.Join(o.linkError, o.storeError)), ShowsSubpaths: true, MakesClones: true}
 	if o.certificate != nil {
 		facts.Key = link.KeyOf(o.certificate.Leaf)
 	}

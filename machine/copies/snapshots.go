@@ -39,7 +39,7 @@ func (k snapshotKeeper) keepMeasuring(ctx context.Context) error {
 	var measuredAt round
 	for ctx.Err() == nil {
 		began := time.Now()
-		snapshots := keptSnapshots(w.volume())
+		snapshots := listedSnapshots(w.volume())
 		newest := w.history.all().newest()
 		if newest != measuredAt || !sameSnapshots(snapshots, measured) {
 			sizes, err := k.measure(ctx, snapshots)
@@ -55,7 +55,7 @@ func (k snapshotKeeper) keepMeasuring(ctx context.Context) error {
 			return err
 		}
 		w.last.awaitFor(ctx, max(time.Minute, 10*snapshotShare*took), func(v **copiespb.Volume) bool {
-			return !sameSnapshots(keptSnapshots(*v), snapshots)
+			return !sameSnapshots(listedSnapshots(*v), snapshots)
 		})
 	}
 	return ctx.Err()
@@ -79,6 +79,11 @@ func keptSnapshots(v *copiespb.Volume) []*copiespb.Snapshot {
 	return slices.DeleteFunc(slices.Clone(v.GetSnapshots()), func(s *copiespb.Snapshot) bool {
 		return s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP
 	})
+}
+
+// listedSnapshots returns those whose sizes users see.
+func listedSnapshots(v *copiespb.Volume) []*copiespb.Snapshot {
+	return slices.DeleteFunc(slices.Clone(v.GetSnapshots()), func(s *copiespb.Snapshot) bool { return !s.IsListed() })
 }
 
 func sameSnapshots(a, b []*copiespb.Snapshot) bool {

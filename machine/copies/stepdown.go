@@ -55,6 +55,7 @@ func (h *holder) stopWriting(ctx context.Context, files *btrfs.Volume, v *copies
 		return err
 	}
 	if err == nil {
+		h.warn(ctx, "failed to delete old clones", removeClones(files, nil))
 		err = h.setAside(files, v, live)
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/linkpb"
 	"waypoint/errs"
 	"waypoint/machine/btrfs"
@@ -24,6 +25,30 @@ type transfer struct {
 	batch         *linkpb.Batch
 	withoutClones bool
 	onPiece       func(bytes int) // is called for each piece that has left, unless it is nil
+}
+
+// firstCopy is the progress of the transfers of all files to a copy. It is zero unless the copy waits for one.
+type firstCopy struct {
+	attempt uint32
+	bytes   int64
+	notedAt time.Time
+}
+
+// note takes the bytes of the present attempt now and then, because each new figure is a command in Raft's log.
+func (f *firstCopy) note(bytes int64, isNewAttempt bool) {
+	if isNewAttempt {
+		f.attempt++
+	}
+	if isNewAttempt || time.Since(f.notedAt) >= lagLimit {
+		f.bytes, f.notedAt = bytes, time.Now()
+	}
+}
+
+func (f *firstCopy) proto() *copiespb.FirstCopy {
+	if f.attempt == 0 {
+		return nil
+	}
+	return &copiespb.FirstCopy{Attempt: f.attempt, Bytes: uint64(f.bytes)}
 }
 
 // maxRefusals is how often a copy may fail to apply differences before it gets all files again.

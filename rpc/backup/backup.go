@@ -117,18 +117,19 @@ func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpoint
 	leftOut := slices.Concat(tx.LeftOut(b.Draft), b.Restorable.GetLeftOut())
 	slices.Sort(leftOut)
 	return &checkpointpb.WorkspaceStatus{
-		Project:      b.Draft.GetProject(),
-		Workspace:    b.Draft.GetWorkspace(),
-		Covered:      b.Covered,
-		CheckpointId: b.Restorable.GetId(),
-		RestorableTo: b.Restorable.GetTakenAt(),
-		Status:       b.Status,
-		LeftOut:      slices.Compact(leftOut),
-		Inexact:      b.Restorable.GetInexact(),
-		TestObstacle: tx.DueTestObstacle(b, now),
-		TestOff:      b.TestOff,
-		Problem:      cmp.Or(tx.WorkspaceBackupProblem(b, now), tx.WorkspaceTestProblem(b, now)),
-		Host:         tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
+		Project:        b.Draft.GetProject(),
+		Workspace:      b.Draft.GetWorkspace(),
+		Covered:        b.Covered,
+		CheckpointId:   b.Restorable.GetId(),
+		RestorableTo:   b.Restorable.GetTakenAt(),
+		Status:         b.Status,
+		LeftOut:        slices.Compact(leftOut),
+		Inexact:        b.Restorable.GetInexact(),
+		TestObstacle:   tx.DueTestObstacle(b, now),
+		TestOff:        b.TestOff,
+		TestedOnClones: tx.RestoreTest(b.Draft.GetProject(), b.Draft.GetWorkspace()).GetSample() > 0,
+		Problem:        cmp.Or(tx.WorkspaceBackupProblem(b, now), tx.WorkspaceTestProblem(b, now)),
+		Host:           tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
 	}
 }
 

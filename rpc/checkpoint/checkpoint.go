@@ -23,7 +23,6 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/access"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
@@ -134,7 +133,7 @@ func (s *Service) awaitSnapshot(ctx context.Context, volume *checkpointpb.Volume
 	for volume.GetSnapshotId() != "" {
 		changes := state.NewWatchSet()
 		v := s.cfg.State.ReadLocal(ctx).For(access.Everything()).Watch(changes).Copies(volume.GetId())
-		snapshot := handover.FindSnapshot(v, volume.GetSnapshotId())
+		snapshot := v.Snapshot(volume.GetSnapshotId())
 		if snapshot.GetRound() != nil {
 			break
 		}

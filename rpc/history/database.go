@@ -172,7 +172,7 @@ func (p databasePlanner) addDatabaseCopy(name, as string, source databaseSource)
 	}
 	spec := p.addJob(jobpb.Operation_OPERATION_DATABASE_RESTORE)
 	spec.Database = work
-	if source.holder != nil && !members.Status(p.tx, source.holder, p.now).Running() { // Its host may be lost.
+	if source.holder != nil && !source.holder.IsStopped() && !members.Status(p.tx, source.holder, p.now).Running() { // Its host may be lost.
 		spec.Target.Host = ""
 	}
 	return nil

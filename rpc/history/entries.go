@@ -29,6 +29,8 @@ type workspace struct {
 	branches []*projectpb.Branch // oldest first
 	// search looks for a point in the journal. It is set only for a plan.
 	search func(volume string, until time.Time, limit time.Duration) (*journalpb.Found, error)
+	// lastVersion is as in Config, and is set like search.
+	lastVersion func(volume, path string) (*journalpb.Version, error)
 }
 
 // entry is one backup. It has a kept checkpoint, a saved one, both, or only snapshots.

@@ -29,7 +29,9 @@ type Config struct {
 	State *call.State
 	// Search returns the last point of a workspace's journal up to a time. The volume is empty for all of the workspace.
 	Search func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time) (*journalpb.Found, error)
-	Now    func() time.Time // the cluster's time
+	// LastVersion returns the last change that the journal has of a path, or nil. The function may be nil.
+	LastVersion func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume, path string) (*journalpb.Version, error)
+	Now         func() time.Time // the cluster's time
 }
 
 // Service implements historypb.HistoryServiceServer.
@@ -69,6 +71,12 @@ func (s *Service) PlanRestore(ctx context.Context, req *historypb.PlanRequest) (
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return s.cfg.Search(ctx, w.tx, w.WorkspaceRef, volume, until)
+	}
+	w.lastVersion = func(volume, path string) (*journalpb.Version, error) {
+		if s.cfg.LastVersion == nil {
+			return nil, nil
+		}
+		return s.cfg.LastVersion(ctx, w.tx, w.WorkspaceRef, volume, path)
 	}
 	return w.plan(req)
 }

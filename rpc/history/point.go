@@ -206,6 +206,14 @@ func (p pointPlanner) sayFetchesAll(e *entry, volume string) {
 		return
 	}
 	base := p.tx.Checkpoint(e.point.GetBaseId())
-	p.say("The whole volume (%s) is fetched for that. From backup %s of %s, only these files would be.",
+	cost := "fetched"
+	if state.MakesClones(p.tx) {
+		cost = "compared with the backup"
+	}
+	saved := base.Volume(volume)
+	if p.tx.HasSnapshotOf(saved) && state.MakesClones(p.tx) {
+		return
+	}
+	p.say("The whole volume (%s) is "+cost+" for that. From backup %s of %s, only these files would be read.",
 		amount.Bytes(base.Volume(volume).GetBytes()), base.GetId(), p.timeText(base.GetTakenAt().AsTime()))
 }

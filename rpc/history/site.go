@@ -36,11 +36,15 @@ func (p sitePlanner) planSite() error {
 		return err
 	}
 	c := e.whole
-	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || unfinished != nil ||
-		p.req.GetInBucket()
-	if e.saved != nil && (needsSteps || p.req.GetForce() || p.req.GetAs() != "") {
+	needsSteps := p.req.GetNewest() || p.req.GetStartEmpty() || p.req.GetAllowMissingApps() || p.req.GetInBucket() ||
+		(unfinished != nil && e.saved != nil)
+	switch {
+	case e.saved != nil && (needsSteps || p.req.GetForce() || p.req.GetAs() != ""):
 		c = e.saved
-	} else if needsSteps {
+	case unfinished != nil && state.UndoObstacle(p.tx, c) != "":
+		return errs.New(errs.Conflict, "backup %s is only on the machines, and cannot end the unfinished restore, because %s: "+
+			`choose one in the bucket from "waypoint backup list"`, e.GetId(), state.UndoObstacle(p.tx, c))
+	case needsSteps:
 		return errs.New(errs.Invalid, "backup %s is only on the machines, and this needs one in the bucket: "+
 			`choose one from "waypoint backup list"`, e.GetId())
 	}

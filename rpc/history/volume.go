@@ -14,8 +14,10 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
+	"waypoint/api/journalpb"
 	"waypoint/errs"
 	"waypoint/fsm/state/handover"
+	"waypoint/internal/backup"
 	"waypoint/internal/filetree"
 )
 
@@ -62,7 +64,7 @@ func (p volumePlanner) chooseForVolume(name string) (volumeSource, error) {
 
 // addUnlisted lets the request name the files that a failed version has left. They have never served, so no time stands for them.
 func (p volumePlanner) addUnlisted(volume string) {
-	s := handover.FindSnapshot(p.tx.CopiesNamed(p.Project, p.Workspace, volume), strings.ToUpper(p.req.GetId()))
+	s := p.tx.CopiesNamed(p.Project, p.Workspace, volume).Snapshot(strings.ToUpper(p.req.GetId()))
 	isWhole := strings.TrimSuffix(p.req.GetTarget(), ":") == volume && p.req.GetAs() == ""
 	if s.GetRound() != nil && s.GetOfUpdate() && isWhole {
 		e := &entry{Backup: &historypb.Backup{Id: s.GetId()}, snapshots: map[string]*copiespb.Snapshot{volume: s}}
@@ -257,15 +259,36 @@ func (p volumePlanner) planVolumeCopy(name string, record *deploymentpb.Volume, 
 	return nil
 }
 
+// askForLastVersion lets a request that names no state ask for the last one that has a path, if the journal shows that the
+// path is gone. It returns the last change of the path for such a request, or nil.
+func (p volumePlanner) askForLastVersion(volume, name string) *journalpb.Version {
+	if !chooser(p).isUnspecific() {
+		return nil
+	}
+	last, err := p.lastVersion(volume, name)
+	if err != nil {
+		p.say("The journal may have a later version of that path, but it cannot be used now: %v.", err)
+	}
+	if last.IsGone() {
+		p.until = last.GetBefore().AsTime()
+		p.say("The path was %s just before %s, so its last version comes back.", last.Verb(), p.timeText(last.GetAt().AsTime()))
+	}
+	return last
+}
+
 // planFiles plans the restore of one file or directory.
 func (p volumePlanner) planFiles(volume, given string) error {
 	name, err := filetree.Clean(given)
 	if err != nil {
 		return err
 	}
+	last := p.askForLastVersion(volume, name)
 	source, err := p.chooseForVolume(volume)
 	if err != nil {
 		return err
+	}
+	if at := last.GetAt().AsTime(); !last.IsGone() && at.After(p.plan.GetAt().AsTime()) {
+		p.say("The path was last %s after the newest backup. For that version, add -at=%s.", last.Verb(), backup.TimeFlag(at))
 	}
 	record := p.tx.Project(p.Project).Volume(p.Workspace, volume)
 	if err := checkReadable(record, source); err != nil {

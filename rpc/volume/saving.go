@@ -5,6 +5,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -63,6 +64,8 @@ func (s *Service) savingWork(tx *state.Tx, job *jobpb.Job, name string) (*volume
 	work.Saving = &volumepb.Saving{TakenAt: c.GetTakenAt(), Folder: tx.Bucket().GetFolder()}
 	if taken.GetId() != "" {
 		work.Saving.SnapshotDir = copiespb.SnapshotPath(taken.GetId(), taken.GetSnapshotId())
+		work.Saving.UsedBytes = tx.Copies(taken.GetId()).Bytes()
+		work.Saving.Unchanged = unchangedBackup(tx, c, v, work.GetBackups().Repository())
 	}
 	for _, other := range tx.Checkpoints(c.GetProject(), c.GetWorkspace()) {
 		if id := other.Volume(name).GetBackupId(); id != "" {
@@ -70,6 +73,24 @@ func (s *Service) savingWork(tx *state.Tx, job *jobpb.Job, name string) (*volume
 		}
 	}
 	return work, nil
+}
+
+// unchangedBackup returns a backup in a repository that has the very files which a checkpoint has of a volume, or nil. That
+// backup must be of the same day, because only a run of restic deletes expired data.
+func unchangedBackup(tx *state.Tx, c *checkpointpb.Checkpoint, v *deploymentpb.Volume, in *backuppb.Store) *volumepb.Saved {
+	roundIn := func(c *checkpointpb.Checkpoint) *copiespb.Round {
+		return tx.CopiesOf(v).Snapshot(c.Volume(v.GetName()).GetSnapshotId()).GetRound()
+	}
+	dayOf := func(c *checkpointpb.Checkpoint) string { return c.GetTakenAt().AsTime().Format(time.DateOnly) }
+	for _, earlier := range tx.CheckpointsWith(c.GetProject(), v) {
+		saved := earlier.Volume(v.GetName())
+		hasSameFiles := roundIn(earlier) != nil && roundIn(earlier).Compare(roundIn(c)) == 0
+		isInPlace := in.GetGateway() && saved.GetRepository().GetStore().Location() == in.Location()
+		if hasSameFiles && isInPlace && dayOf(earlier) == dayOf(c) && !earlier.GetTakenAt().AsTime().After(c.GetTakenAt().AsTime()) {
+			return &volumepb.Saved{Name: v.GetName(), Location: in.Location(), BackupId: saved.GetBackupId(), Bytes: saved.GetBytes()}
+		}
+	}
+	return nil
 }
 
 // reportSaved records restic's snapshot of a volume in the calling job's checkpoint. The server names the repository,
@@ -146,6 +167,7 @@ func (s *Service) restoringWork(
 		}
 		work.BackupId = saved.GetBackupId()
 		work.TakenAt = c.GetTakenAt()
+		work.SnapshotId = saved.GetSnapshotId()
 		return work, nil
 	}
 	if block := tx.Project(spec.GetProject()).BackupsOf(v.GetWorkspace(), v.GetName()); block != nil && id == "" {

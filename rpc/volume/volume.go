@@ -217,7 +217,7 @@ func (s *Service) GetWork(ctx context.Context, req *volumepb.GetWorkRequest) (*v
 func (s *Service) workWith(
 	tx *state.Tx, v *deploymentpb.Volume, b *volumepb.Backups, readOnly bool,
 ) (work *volumepb.GetWorkResponse, err error) {
-	work = &volumepb.GetWorkResponse{Volume: v, Backups: b.Public(), Machines: tx.Keepers(v, b)}
+	work = &volumepb.GetWorkResponse{Volume: v, Backups: b.Public(), Machines: tx.Keepers(v, b), MakesClones: state.MakesClones(tx)}
 	if b.IsDefault() {
 		work.Backups.Schedule.Store, err = s.cfg.Grant(tx, b.Repository(), readOnly)
 		work.Passwords = []string{work.GetBackups().GetSchedule().GetStore().GetPassword()}

@@ -88,6 +88,8 @@ func (s restoreService) GetWork(ctx context.Context, _ *workspacepb.GetWorkReque
 		return nil, errs.New(errs.NotFound, `backup %s no longer exists: see "waypoint backup list"`, r.GetCheckpointId())
 	}
 	work.Checkpoint = c.WithoutSecrets()
+	work.MakesClones = state.MakesClones(tx)
+	work.NewWriter = state.NewWriter(tx, state.WorkspaceOf(whole), c)
 	for _, v := range tx.Project(c.GetProject()).GetVolumes() {
 		if v.GetWorkspace() == r.GetWorkspace() && !v.Missing() {
 			work.Volumes = append(work.Volumes, v)

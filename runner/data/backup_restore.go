@@ -141,7 +141,9 @@ func (r *BackupRestore) volumeItems() (items []Item) {
 		}
 		swap := &volumeParts{job: r.Job, name: name, target: r.runnerFor(name), isRestored: isRestored, isInPlace: r.Work.GetInPlace()}
 		swap.point = restore.GetPoint()
-		swap.tested = r.tested
+		if restore.GetSample() == 0 { // The comparison reads all files twice.
+			swap.tested = r.tested
+		}
 		item := Item{Swap: swap, Title: "volume " + name, Concurrent: true}
 		if !isRestored {
 			item.FetchStage = Stage{Name: swap.fetchStage()}
@@ -157,7 +159,7 @@ func (r *BackupRestore) volumeItems() (items []Item) {
 func (r *BackupRestore) runnerFor(volume string) *jobpb.Target {
 	beside := cmp.Or(r.Work.Volume(volume), cmp.Or(r.Work.GetVolumes()...))
 	if beside == nil {
-		return job.HostTarget(r.Job.Job, r.Job.Host)
+		return job.HostTarget(r.Job.Job, cmp.Or(r.Work.GetNewWriter(), r.Job.Host))
 	}
 	return job.HostTarget(r.Job.Job, beside.Agent())
 }
@@ -238,11 +240,10 @@ func restorePart(ctx context.Context, j Job, stage string) (string, error) {
 	if c != nil {
 		c.Images = slices.DeleteFunc(c.Images, func(i *checkpointpb.Image) bool { return i.GetName() != image })
 	}
-	images, err := RestoreImages(ctx, j, c)
-	if err != nil {
-		return "", err
+	swap.Image = func(ctx context.Context) (string, error) {
+		images, err := RestoreImages(ctx, j, c)
+		return cmp.Or(images[image], image), err
 	}
-	swap.Image = cmp.Or(images[image], image)
 	if step == jobpb.CheckpointWork_STEP_COMPARE {
 		return swap.Compare(ctx)
 	}

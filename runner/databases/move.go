@@ -16,7 +16,7 @@ import (
 // Move takes a database of one member to another machine: it adds a replica there, switches over, and drops the old
 // member, whose volumes stay. It also finishes a move that was interrupted. Move returns a message for users.
 func (j *Job) Move(ctx context.Context, name, host string) (string, error) {
-	t, err := j.open(ctx, name)
+	t, err := openStarted(ctx, j, name)
 	if err != nil {
 		return "", err
 	}

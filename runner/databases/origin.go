@@ -222,6 +222,9 @@ func (t *target) completeArchive(ctx context.Context) error {
 	if t.db.GetBackups().GetStatus().GetBackedUpAt() == nil {
 		return errs.New(errs.NotFound, `database %s has no backup yet: see "waypoint database status"`, t.db.Name())
 	}
+	if t.db.IsStopped() { // The restore that has replaced it has completed its archive.
+		return nil
+	}
 	if err := t.exec(ctx, t.status, nil, database.ActionFlush); err != nil {
 		t.printf("the newest changes of %s may be missing from its backups: %v", t.db.Name(), err)
 	}

@@ -20,7 +20,7 @@ const failoverLimit = 90 * time.Second
 // have. It uses the recorded spec and image, and does not restart members that serve. With force, the last member goes
 // on alone although it may lack confirmed writes. Repair returns a message for users.
 func (j *Job) Repair(ctx context.Context, name string, force bool) (string, error) {
-	t, err := j.open(ctx, name)
+	t, err := openStarted(ctx, j, name)
 	if err != nil {
 		return "", err
 	}

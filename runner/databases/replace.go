@@ -205,10 +205,29 @@ func (t *target) moveToSwarm(ctx context.Context) (err error) {
 	return err
 }
 
-// startFormer starts a replaced database under its new name. That database may be damaged or lost, so a failure is only
-// reported.
+// openStarted is like open, but first starts a database that a restore has left stopped, if enough of its machines are up.
+func openStarted(ctx context.Context, j *Job, name string) (*target, error) {
+	t, err := j.open(ctx, name)
+	if err != nil || !t.db.IsStopped() || t.db.GetState() != databasepb.State_STATE_READY || !t.isHere() || t.isStranded() {
+		return t, err
+	}
+	if err := t.checkNotReplacing(ctx); err != nil {
+		return t, nil // A restore or its revert is in charge of it.
+	}
+	if _, err := t.startRenamed(ctx); err != nil {
+		return nil, fmt.Errorf("start %s: %w", name, err)
+	}
+	return j.open(ctx, name)
+}
+
+// startFormer starts a replaced database under its new name, unless only the backup before a restore needs it. That database
+// may be damaged or lost, so a failure is only reported.
 func (j *Job) startFormer(ctx context.Context, name string) {
 	t, err := j.open(ctx, name)
+	if err == nil && t.db.IsStopped() && t.status.GetHealthy() { // Servers before release 0.6 would report it as down.
+		j.printf(`%s stays stopped until you need it, as with "waypoint database connect %[1]s"`, name)
+		return
+	}
 	if err == nil && !t.isHere() {
 		where := cmp.Or(t.db.GetSpec().GetPlacement().GetRunnerHost(), "its machines")
 		j.printf("%s stays on %s, out of this runner's reach: do not let apps run there before it is destroyed",

@@ -220,6 +220,10 @@ func (r Rollback) openSource(ctx context.Context, list []*databasepb.Status) (*t
 		isComplete := db.GetState() == databasepb.State_STATE_READY && !db.IsMadeBy(r.owner())
 		if isComplete && db.ArchiveOf(r.Saved.GetRecord()) != nil {
 			source, err := r.Job.open(ctx, db.Name())
+			// Only a primary is known to have all backups that are on the machines.
+			if err == nil && !r.undoesUpdate() && db.GetSpec().Location() == "" && len(status.GetMembers()) > 1 {
+				source, err = openStarted(ctx, r.Job, db.Name())
+			}
 			if err != nil {
 				return nil, err
 			}

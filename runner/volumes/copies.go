@@ -29,7 +29,7 @@ const (
 	snapshotLimit = time.Minute
 	// flushLimit is how long a job waits until a copy has what a migration has written.
 	flushLimit = 15 * time.Minute
-	// transferLimit is how long a job waits for something that may copy a whole volume.
+	// transferLimit is how long a job waits for the progress of something that may copy a whole volume.
 	transferLimit = 12 * time.Hour
 	// noticeInterval is the time between two lines that say what a job is still waiting for.
 	noticeInterval = 10 * time.Second
@@ -405,6 +405,17 @@ func (c *Copies) AwaitDeletion(ctx context.Context) error {
 	})
 }
 
+// copiedBytes returns a number that grows while a volume is filled, or a first copy of it is made.
+func copiedBytes(v *copiespb.Volume) (bytes uint64) {
+	for _, holder := range v.GetHolders() {
+		bytes += v.Lag(holder.GetMachine()).GetFirstCopy().GetBytes()
+	}
+	if v.GetFill() != nil {
+		bytes += v.Bytes()
+	}
+	return bytes
+}
+
 // await reads a volume until missing returns "" or an error, for at most limit. Otherwise missing returns what is still
 // to happen.
 func (c *Copies) await(
@@ -412,6 +423,7 @@ func (c *Copies) await(
 ) (*copiespb.Volume, error) {
 	begun := time.Now()
 	noticedAt := begun
+	var copied uint64
 	pause := backoff.New(20*time.Millisecond, 250*time.Millisecond)
 	for {
 		answer, err := c.API.Get(ctx, &copiespb.GetRequest{Id: id})
@@ -429,6 +441,9 @@ func (c *Copies) await(
 		}
 		if problem := v.Holder(v.GetWriter()).GetHolding().GetProblem(); problem != "" {
 			what += " (" + problem + ")"
+		}
+		if limit == transferLimit && copiedBytes(v) > copied {
+			begun, copied = time.Now(), copiedBytes(v)
 		}
 		if time.Since(begun) > limit {
 			return nil, errs.New(errs.Deadline, `volume %s: waited %s for %s: see "waypoint volume list"`,

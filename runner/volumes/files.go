@@ -198,6 +198,9 @@ func (u *Upload) Discard(ctx context.Context) error { return u.replacement.disca
 
 // serveBackup serves the last backup up to the job's time, unless the source's snapshot is newer.
 func (f *filesJob) serveBackup(ctx context.Context, s Source) error {
+	if isServed, err := f.serveFromStore(ctx, s); isServed {
+		return err
+	}
 	toolbox, err := f.job.volume.Scratch(ctx, f.job.image())
 	if err != nil {
 		return err

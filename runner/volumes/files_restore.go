@@ -68,7 +68,7 @@ func RestoreFiles(ctx context.Context, j *Job) (message string, err error) {
 		return message, err
 	case !work.GetDelete():
 		return "", errs.New(errs.NotFound, `that backup has no %s, so nothing was changed: `+
-			`choose an earlier one with -at, or look for the file with "waypoint volume ls -at"`, path.Join("/", name))
+			`look for its versions with "waypoint backup list %s:%[1]s", or with "waypoint volume ls -at"`, path.Join("/", name), j.Spec.GetVolume())
 	}
 	err = useFiles(ctx, writer, func(to filetree.Tree) error {
 		names, err := filetree.WithSidecars(to, name)
@@ -126,6 +126,11 @@ func checkIsNew(tree filetree.Tree, name string) error {
 
 // useFiles calls fn with the files that a job serves. It returns nil only if all that fn has written is durable.
 func useFiles(ctx context.Context, j *Job, fn func(filetree.Tree) error) error {
+	return useTree(func(user filetree.Conn) error { return ServeFiles(ctx, j, user) }, fn)
+}
+
+// useTree is like useFiles, for any function that serves files.
+func useTree(serve func(filetree.Conn) error, fn func(filetree.Tree) error) error {
 	requests, requestWriter := io.Pipe()
 	answers, answerWriter := io.Pipe()
 	closeWith := func(cause error) {
@@ -137,7 +142,7 @@ func useFiles(ctx context.Context, j *Job, fn func(filetree.Tree) error) error {
 	hasEnded := make(chan struct{})
 	var serving task.WaitGroup
 	serving.Go(func() {
-		serveErr = ServeFiles(ctx, j, &filetree.Pipes{In: requests, Out: answerWriter})
+		serveErr = serve(&filetree.Pipes{In: requests, Out: answerWriter})
 		close(hasEnded)
 		closeWith(serveErr)
 	})

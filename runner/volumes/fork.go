@@ -183,6 +183,9 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 			return "", err
 		}
 		defer open.volume.Close()
+		if open.stages() {
+			return forkInStore(ctx, open, s)
+		}
 		return open.forkBackup(ctx, s)
 	case s.GetCopies() != nil:
 		return j.BySnapshot(ctx, s)

@@ -84,8 +84,8 @@ func (j journal) openSource(ctx context.Context, s Source) (*openJob, error) {
 	return open, err
 }
 
-// replay takes the files of a point's base, which a toolbox has, on to that point. The point may be nil.
-func (j journal) replay(ctx context.Context, volume *dockervolume.Volume, files *dockervolume.Toolbox, point *journalpb.Point) error {
+// replay takes the files of a point's base on to that point. The point may be nil.
+func (j journal) replay(ctx context.Context, files dockervolume.Fetched, point *journalpb.Point) error {
 	if !point.Changes(j.Spec.GetVolume()) {
 		return nil
 	}
@@ -95,7 +95,8 @@ func (j journal) replay(ctx context.Context, volume *dockervolume.Volume, files 
 	stream, err := journalpb.NewJournalServiceClient(j.Conn).Read(ctx, &journalpb.ReadRequest{Point: point})
 	if err == nil {
 		source := &streams{from: stream}
-		err = dockervolume.Fetched{Volume: volume, Files: files, Entrypoint: j.Entrypoint}.Replay(ctx, source)
+		files.Entrypoint = j.Entrypoint
+		err = files.Replay(ctx, source)
 		if failure := source.failure(); failure != nil {
 			err = failure // The helper has only seen its input end.
 		}

@@ -96,7 +96,8 @@ type Restore struct {
 
 	replacement *replacement
 	backup      restic.Snapshot
-	// spare gets the files of a volume that has lost all its copies. It is nil for any other volume.
+	staged      *staging // has the files of a volume with copies
+	// spare takes its place for a volume that has lost all its copies, while the cluster makes no clones.
 	spare *dockervolume.Volume
 }
 
@@ -112,6 +113,12 @@ func (r *Restore) Fetch(ctx context.Context) (string, error) {
 		return "", err
 	}
 	r.replacement = &replacement{job: j}
+	if j.stages() {
+		if err := r.fetchInStore(ctx, j); err != nil {
+			return "", fmt.Errorf("%w; nothing was changed", err)
+		}
+		return "the backup is verified", nil
+	}
 	scratch := j.volume.Scratch
 	switch {
 	case j.hasCopies() && j.work.GetVolume().Missing():
@@ -156,8 +163,15 @@ func (r *Restore) Install(ctx context.Context) (string, error) {
 	j := r.replacement.job
 	age := amount.Span(j.AssignedAt.Sub(r.backup.Time))
 	message := fmt.Sprintf("on %s, from %s (%s old)", j.volume.Host, describeBackup(r.backup, j.point), age)
-	if r.spare != nil {
-		return message + `; it is a new volume, so its apps run only after "waypoint up -force"`, r.fill(ctx)
+	const isNew = `; it is a new volume, so its apps run only after "waypoint up -force"`
+	switch {
+	case r.spare != nil:
+		return message + isNew, r.fill(ctx)
+	case r.staged != nil && j.work.GetVolume().Missing():
+		return message + isNew, j.Copies.EndFill(ctx, j.Spec.GetVolume())
+	case r.staged != nil:
+		earlierID, err := r.installClone(ctx)
+		return message + "; its earlier files are in backup " + earlierID, err
 	}
 	snapshotID := ids.New()
 	started, err := r.replacement.install(ctx, snapshotID, func() error { return j.reportRestored(ctx) })
@@ -274,7 +288,7 @@ func (j *openJob) fetchCopy(ctx context.Context, toolbox *dockervolume.Toolbox, 
 	if err != nil {
 		return err
 	}
-	return journal{j.Job}.replay(ctx, j.volume, toolbox, j.point)
+	return journal{j.Job}.replay(ctx, dockervolume.Fetched{Volume: j.volume, Files: toolbox}, j.point)
 }
 
 // readCopy calls fn with the opened repository of one copy of a backup.
@@ -293,8 +307,8 @@ func (j *openJob) findCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	if err != nil {
 		return nil, err
 	}
-	if j.point != nil {
-		return all, nil // The job may read only the point's base.
+	if j.timeOfData() != nil {
+		return all, nil // The cluster has chosen the one backup that the job may read.
 	}
 	slices.SortStableFunc(all, func(a, b backupCopy) int { return b.Time.Compare(a.Time) })
 	until := cmp.Or(j.Spec.GetBackupAt(), j.Spec.GetFork().GetAt())
@@ -320,8 +334,8 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 		list := func(ctx context.Context, repo *restic.Repository) error {
 			snapshots, err := allowedSnapshots(ctx, repo, j.work.GetBackupId())
 			for _, s := range snapshots {
-				if j.point != nil {
-					s.Time = j.point.GetTakenAt().AsTime()
+				if j.timeOfData() != nil {
+					s.Time = j.timeOfData().AsTime()
 				}
 				all = append(all, backupCopy{Snapshot: s, place: place})
 			}

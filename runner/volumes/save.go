@@ -18,6 +18,10 @@ func Save(ctx context.Context, j *Job, provide func(ctx context.Context, image s
 		if open.backups == nil {
 			return "", errs.New(errs.Conflict, "the volume was left out of the backups meanwhile: try again")
 		}
+		if saved := open.work.GetSaving().GetUnchanged(); saved != nil {
+			message := fmt.Sprintf("%s in %s, unchanged since the last backup", amount.Bytes(saved.GetBytes()), open.backups.Location())
+			return message, open.report(ctx, &volumepb.ReportRequest{Saved: saved})
+		}
 		image, err := provide(ctx, open.image())
 		if err != nil {
 			return "", err
@@ -71,6 +75,7 @@ func (s saver) saveTo(ctx context.Context, repo *restic.Repository) (restic.Summ
 	saving := s.job.work.GetSaving()
 	takenAt := saving.GetTakenAt().AsTime()
 	progress := s.job.startProgress("to " + s.job.backups.Location())
+	repo.UsedBytes = saving.GetUsedBytes()
 	earlier, err := repo.Open(ctx, true)
 	if err != nil {
 		return restic.Summary{}, err

@@ -23,6 +23,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/journalpb"
 	"waypoint/api/volumepb"
+	"waypoint/internal/amount"
 	"waypoint/internal/bucket"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
@@ -128,12 +129,19 @@ func (j *openJob) image() string { return j.backups.GetSchedule().GetImage() }
 // startProgress shows what the job is doing now. The returned function adds how far that has come.
 func (j *Job) startProgress(doing string) func(percent int) {
 	j.Progress(doing)
-	shownAt := time.Now()
+	began := time.Now()
+	shownAt, shown := began, 0
 	return func(percent int) {
-		if time.Since(shownAt) >= progressInterval {
-			shownAt = time.Now()
-			j.Progress(fmt.Sprintf("%s: %d%%", doing, percent))
+		if time.Since(shownAt) < progressInterval || percent == shown { // The cluster takes a new message for progress.
+			return
 		}
+		shownAt, shown = time.Now(), percent
+		message := fmt.Sprintf("%s: %d%%", doing, percent)
+		if 0 < percent && percent < 100 {
+			left := time.Since(began) / time.Duration(percent) * time.Duration(100-percent)
+			message += ", about " + amount.Span(max(left, time.Second)) + " left"
+		}
+		j.Progress(message)
 	}
 }
 

@@ -104,9 +104,11 @@ var admitted = map[string]string{
 	"waypoint.history.HistoryService/List":        "user",
 	"waypoint.history.HistoryService/PlanRestore": "user",
 
-	"waypoint.journal.JournalService/Find":       "user",
-	"waypoint.journal.JournalService/FindForJob": "job",
-	"waypoint.journal.JournalService/Read":       "job",
+	"waypoint.journal.JournalService/Find":         "user",
+	"waypoint.journal.JournalService/GetTimeline":  "user",
+	"waypoint.journal.JournalService/ListVersions": "user",
+	"waypoint.journal.JournalService/FindForJob":   "job",
+	"waypoint.journal.JournalService/Read":         "job",
 
 	"waypoint.port.PortService/List":         "user job",
 	"waypoint.port.PortService/Check":        "user job",

@@ -214,6 +214,8 @@ var confinements = []struct {
 	{"HistoryService/List", refuses, `project:"shop" workspace:"default"`},
 	{"HistoryService/PlanRestore", refuses, `project:"shop" workspace:"default" delete:true`},
 	{"JournalService/Find", refuses, `project:"shop"`},
+	{"JournalService/GetTimeline", refuses, `project:"shop"`},
+	{"JournalService/ListVersions", refuses, `project:"shop" volume:"data" path:".."`},
 	{"JournalService/FindForJob", otherJobs, ``},
 	{"JournalService/Read", otherJobs, ``},
 	{"RestoreService/ListBackups", refuses, `project:"shop" workspace:"default"`},

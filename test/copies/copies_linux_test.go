@@ -40,7 +40,7 @@ func (c *cluster) snapshot(id string) {
 	c.do(func(handover.World) {
 		c.volume.Snapshots = append(c.volume.Snapshots, &copiespb.Snapshot{Id: id, Kind: copiespb.Snapshot_KIND_DEPLOYMENT})
 	})
-	c.await("the snapshot", func(v *copiespb.Volume) bool { return handover.FindSnapshot(v, id).GetRound() != nil })
+	c.await("the snapshot", func(v *copiespb.Volume) bool { return v.Snapshot(id).GetRound() != nil })
 }
 
 func TestAWriterThatIsCutOffConfirmsNothingAndIsKeptAside(t *testing.T) {

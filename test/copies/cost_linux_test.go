@@ -19,12 +19,15 @@ import (
 	"waypoint/api/linkpb"
 	"waypoint/internal/task"
 	"waypoint/internal/wait"
+	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/test/must"
 )
 
 // The measurements in this file are "make bench-volume-rounds".
 
 var bars = flag.Bool("bars", false, "fail if a figure misses its bar, and not only if a write fails")
+
+var oldFormat = flag.Bool("old-format", false, "make the stores as release 0.4 does, with larger nodes")
 
 var span = flag.Duration("span", 30*time.Second, "how long bytes are counted; waits are measured for a tenth of that")
 
@@ -41,6 +44,9 @@ func startLarge(t *testing.T) *cluster {
 	for _, m := range c.machines {
 		m.config.Store.Limit = 8 << 30
 		m.config.Store.ApplyInterval = 0
+		if *oldFormat {
+			btrfstest.FormatAsReleased(t, m.config.Store)
+		}
 	}
 	c.switchOn()
 	c.awaitWriter("a", "b", "c")

@@ -31,7 +31,7 @@ func startFollower(t *testing.T) *follower {
 	c.switchOn()
 	c.awaitWriter("a", "b", "c")
 	c.snapshot("BASE")
-	return &follower{cluster: c, dir: t.TempDir(), round: handover.FindSnapshot(c.state(), "BASE").GetRound()}
+	return &follower{cluster: c, dir: t.TempDir(), round: c.state().Snapshot("BASE").GetRound()}
 }
 
 // follow gets the changes from the present writer, and returns the size of their stream.

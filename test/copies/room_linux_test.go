@@ -32,7 +32,7 @@ func (c *cluster) keepInSnapshot(s *copiespb.Snapshot, mebibytes int) {
 	s.App = id
 	s.CreatedAt = timestamppb.Now()
 	c.do(func(handover.World) { c.volume.Snapshots = append(c.volume.Snapshots, s) })
-	c.await("the snapshot "+id, func(v *copiespb.Volume) bool { return handover.FindSnapshot(v, id).GetRound() != nil })
+	c.await("the snapshot "+id, func(v *copiespb.Volume) bool { return v.Snapshot(id).GetRound() != nil })
 	must.NoError(c.t, os.Remove(c.machine("a").path(id)))
 }
 

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/ids"
 )
 
@@ -159,7 +158,7 @@ func backUp(a *attempt) {
 func saveVolume(a *attempt, checkpointID, name string) {
 	a.work("save volume " + name)
 	saved := a.tx.Checkpoint(checkpointID).Volume(name)
-	round := handover.FindSnapshot(a.tx.Copies(saved.GetId()), saved.GetSnapshotId()).GetRound()
+	round := a.tx.Copies(saved.GetId()).Snapshot(saved.GetSnapshotId()).GetRound()
 	r := a.host.replicas[saved.GetId()]
 	if r == nil || !r.has(round) {
 		fail("this machine lacks the snapshot of volume %s", name)

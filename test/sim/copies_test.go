@@ -22,6 +22,7 @@ type replica struct {
 	filesOf    uint64
 	isWriting  bool
 	filledPass uint32
+	clones     map[string]*copiespb.Round // the rounds that the open clones get, by their IDs
 }
 
 func (r *replica) has(round *copiespb.Round) bool { return r.rounds[round.GetSequence()] }
@@ -128,7 +129,7 @@ func (m *machine) keepVolumes() bool {
 func (m *machine) obey(v *copiespb.Volume) *replica {
 	r := m.replicas[v.GetId()]
 	if r == nil {
-		r = &replica{rounds: map[uint64]bool{}}
+		r = &replica{rounds: map[uint64]bool{}, clones: map[string]*copiespb.Round{}}
 		m.replicas[v.GetId()] = r
 	}
 	r.obeys = v.GetGeneration()
@@ -172,6 +173,10 @@ func (m *machine) open(v *copiespb.Volume, r *replica) bool {
 	if r.filledPass >= fill.GetPass() {
 		return true
 	}
+	if fill.GetJobId() != "" && (r.filledPass > 0 || fill.GetOrigin() == nil) {
+		r.filledPass = fill.GetPass()
+		return true
+	}
 	files, exists := m.fillSource(fill)
 	if exists {
 		r.files = files
@@ -200,6 +205,11 @@ func writersHolding(v *copiespb.Volume, r *replica, isConfirmed bool) *copiespb.
 	holding := &copiespb.Holding{Generation: v.GetGeneration(), Writing: true, FilledPass: r.filledPass}
 	for _, s := range v.GetSnapshots() {
 		switch {
+		case s.IsOpenClone() && s.GetClone().GetSealed():
+			round := r.clones[s.GetId()]
+			r.receive(round)
+			holding.Clones = append(holding.Clones, &copiespb.CloneReport{Id: s.GetId(), Round: round})
+		case s.IsOpenClone():
 		case s.GetRound() == nil && isConfirmed:
 			holding.Taken = append(holding.Taken, &copiespb.Snapshot{Id: s.GetId(), Round: r.newest})
 		case s.GetRound() == nil:
@@ -214,7 +224,7 @@ func writersHolding(v *copiespb.Volume, r *replica, isConfirmed bool) *copiespb.
 
 // isNews reports whether a report tells the cluster anything. It need not hear that a list of snapshots is empty again.
 func isNews(holding, recorded *copiespb.Holding) bool {
-	return len(holding.GetTaken())+len(holding.GetLostSnapshots()) > 0 ||
+	return len(holding.GetTaken())+len(holding.GetClones())+len(holding.GetLostSnapshots()) > 0 ||
 		holding.GetDeleted() ||
 		holding.GetGeneration() != recorded.GetGeneration() ||
 		holding.GetRound().Compare(recorded.GetRound()) != 0 ||

@@ -15,7 +15,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/history"
@@ -176,7 +175,7 @@ func dataToRestore(a *attempt, c *checkpointpb.Checkpoint) dataset {
 	data := dataset{}
 	for _, v := range c.GetVolumes() {
 		if v.GetId() != "" {
-			data[v.GetName()] = a.storage.filesOf(handover.FindSnapshot(a.tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound())
+			data[v.GetName()] = a.storage.filesOf(a.tx.Copies(v.GetId()).Snapshot(v.GetSnapshotId()).GetRound())
 		}
 	}
 	for _, db := range c.GetDatabases() {

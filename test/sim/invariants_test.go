@@ -14,7 +14,6 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/backup"
 )
 
@@ -256,7 +255,7 @@ func obstacleOf(w *world, c *checkpointpb.Checkpoint) string {
 		return "it no longer exists"
 	}
 	for _, v := range c.GetVolumes() {
-		round := handover.FindSnapshot(w.tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound()
+		round := w.tx.Copies(v.GetId()).Snapshot(v.GetSnapshotId()).GetRound()
 		if v.GetId() != "" && (round == nil || w.storage.filesOf(round) != w.storage.instantOf(c).data[v.GetName()]) {
 			return "volume " + v.GetName() + " no longer has its files"
 		}

@@ -154,7 +154,7 @@ func (m *machine) reportFacts() bool {
 	const plenty = 1 << 40
 	return m.send(m.serviceToken(), &commandpb.MachineReport{Facts: &machinepb.Facts{
 		BootId:               m.bootID,
-		Store:                &copiespb.StoreFacts{Key: []byte(m.name), LimitBytes: plenty},
+		Store:                &copiespb.StoreFacts{Key: []byte(m.name), LimitBytes: plenty, MakesClones: m.w.shape.makesClones},
 		Packages:             m.packages,
 		MemoryAvailableBytes: plenty,
 		DiskFreeBytes:        plenty,

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/commandpb"
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
@@ -16,7 +17,8 @@ import (
 // openingOf returns the fixed commands of a seed, or nil.
 func openingOf(seed uint64) func(*process, *site) {
 	const every = 32
-	return map[uint64]func(*process, *site){1: openWithDatabase, 2: openWithBucket, 3: openWithUpdates}[seed%every]
+	openings := map[uint64]func(*process, *site){1: openWithDatabase, 2: openWithBucket, 3: openWithUpdates, 4: openWithUnfinishedRestore}
+	return openings[seed%every]
 }
 
 func requestFor(s *site, id, target string) *historypb.PlanRequest {
@@ -49,4 +51,20 @@ func openWithUpdates(p *process, s *site) {
 	awaitRest(p)
 	runRollback(p, s)
 	p.reach("waypoint rollback -data")
+}
+
+// openWithUnfinishedRestore cancels a restore in steps when its apps are gone, and goes back to a backup on the machines.
+func openWithUnfinishedRestore(p *process, s *site) {
+	saved := newestBackup(s)
+	spec := s.spec(jobpb.Operation_OPERATION_WORKSPACE_RESTORE)
+	spec.Checkpoint = &jobpb.CheckpointWork{Id: saved.GetId(), Replace: true}
+	onMachines := s.spec(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)
+	onMachines.Backup = &jobpb.BackupWork{OnMachines: true}
+	runJob(p, onMachines)
+	kept := state.KeptCheckpoints(p.tx, project, s.workspace)[0]
+	id := submit(p, spec)
+	p.waitUntil(time.Minute, func() bool { return len(p.tx.DraftCheckpoint(project, s.workspace).GetApps()) == 0 })
+	ask(p, &commandpb.JobCancel{Id: id})
+	p.waitUntil(time.Minute, func() bool { return state.JobEnded(p.tx.Job(id)) })
+	runPlan(p, requestFor(s, kept.GetId(), ""))
 }

@@ -15,7 +15,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/client/prepare"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/bucket/journal"
 	rpcjournal "waypoint/rpc/journal"
 )
@@ -159,7 +158,7 @@ func checkDescends(s *site, request *historypb.PlanRequest, plan *historypb.Plan
 func dataOfPlan(s *site, plan *historypb.Plan, part string) content {
 	w, id := s.w, plan.GetBackup().GetId()
 	work := plan.GetJobs()[len(plan.GetJobs())-1].GetCheckpoint().GetRestore()
-	snapshot := handover.FindSnapshot(s.volume(part), id)
+	snapshot := s.volume(part).Snapshot(id)
 	switch {
 	case plan.GetPoint() != nil:
 		return w.storage.pointOf(plan.GetPoint()).data[part]

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/fsm/state"
 )
 
 // This file follows the restore of a workspace in package runner.
@@ -156,12 +157,13 @@ func volumeSteps(a *attempt, r *projectpb.Restore, c *checkpointpb.Checkpoint) f
 	for _, name := range a.shape.volumes {
 		first = cmp.Or(first, presentVolume(a.site, name))
 	}
+	newWriter := cmp.Or(state.NewWriter(a.tx, state.WorkspaceOf(a.spec), c), a.host.name)
 	var names []string
 	targets := map[string]*jobpb.Target{}
 	for _, v := range c.GetVolumes() {
 		if v.GetBackupId() != "" && !slices.Contains(r.GetVolumes(), v.GetName()) {
 			names = append(names, v.GetName())
-			targets[v.GetName()] = &jobpb.Target{Host: cmp.Or(cmp.Or(presentVolume(a.site, v.GetName()), first).Agent(), a.host.name)}
+			targets[v.GetName()] = &jobpb.Target{Host: cmp.Or(cmp.Or(presentVolume(a.site, v.GetName()), first).Agent(), newWriter)}
 		}
 	}
 	return func(step jobpb.CheckpointWork_Step) {
@@ -182,12 +184,16 @@ func restoreVolume(a *attempt) {
 		return
 	}
 	fetched := spare{a.host.name, a.site.workspace + "_" + name + "." + r.GetId()}
-	switch a.spec.GetCheckpoint().GetStep() {
-	case jobpb.CheckpointWork_STEP_FETCH:
+	switch step := a.spec.GetCheckpoint().GetStep(); {
+	case step == jobpb.CheckpointWork_STEP_FETCH && state.MakesClones(a.tx):
+		fetchIntoStore(a, c)
+	case step == jobpb.CheckpointWork_STEP_INSTALL && state.MakesClones(a.tx):
+		installFromStore(a, r)
+	case step == jobpb.CheckpointWork_STEP_FETCH:
 		a.work("fetch volume " + name)
 		a.storage.spares[fetched] = fetchedFiles{dataAtPoint(a, c, a.spec.GetCheckpoint().GetPoint())[name], time.Now().Add(spareLifetime)}
 		return
-	case jobpb.CheckpointWork_STEP_INSTALL:
+	case step == jobpb.CheckpointWork_STEP_INSTALL:
 		installVolume(a, r, fetched)
 		a.pause()
 	}

@@ -197,7 +197,9 @@ func leftovers(w *world) (left []string) {
 			add("the volume %s, which is half filled or lacks a copy", v.GetId())
 		}
 		for _, s := range v.GetSnapshots() {
-			if s.GetKind() == copiespb.Snapshot_KIND_BACKUP || (s.GetOfCheckpoint() && w.tx.Checkpoint(s.GetId()) == nil) {
+			isOfJob := s.GetKind() == copiespb.Snapshot_KIND_BACKUP || s.GetKind() == copiespb.Snapshot_KIND_STAGED
+			isOfCheckpoint := s.GetOfCheckpoint() || s.GetKind() == copiespb.Snapshot_KIND_CACHE
+			if isOfJob || (isOfCheckpoint && w.tx.Checkpoint(s.GetId()) == nil) {
 				add("the snapshot %s, which nothing needs", s.GetId())
 			}
 		}

@@ -99,6 +99,7 @@ func goals() []string {
 		"the end of a database with its backup", "the return of a failed deployment's files",
 		"a restore to a point of the journal", "a plan for a time after a restore", "a plan for a site that is gone",
 		"a restore to a version that no backup has", "a check of the age in the status", "the undo of a restore",
+		"a restore from the snapshot of a backup", "the installation of a clone", "the undo of an unfinished restore",
 		"the backup to the bucket within a restore",
 	}
 	for _, c := range userCommands() {

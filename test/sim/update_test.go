@@ -14,7 +14,6 @@ import (
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
-	"waypoint/fsm/state/handover"
 	"waypoint/internal/ids"
 )
 
@@ -56,6 +55,9 @@ func atomically(a *attempt, change func()) {
 // beginHold waits for the uploads that have begun, holds the workspace, and waits for the requests that have begun.
 func beginHold(a *attempt) {
 	check(a.retry(errs.Exhausted, 10*time.Minute, func() { advanceUpdate(a, updatepb.Step_STEP_BEGIN) }))
+	if a.tx.Unrestored(project, a.site.workspace) {
+		a.reach("the undo of an unfinished restore")
+	}
 	a.site.isHeld = true
 	a.site.migration = dataset{}
 	a.work("drain the requests")
@@ -89,7 +91,7 @@ func awaitCopied(a *attempt, c *checkpointpb.Checkpoint) {
 		}
 		awaitCopy(a, saved.GetId())
 		awaitVolume(a, saved.GetId(), "the copies", func(v *copiespb.Volume) bool {
-			isLost := handover.FindSnapshot(v, c.GetId()) == nil
+			isLost := v.Snapshot(c.GetId()) == nil
 			return isLost || v.Holder(v.GetWriter()).GetHolding().GetCopiedCheckpoint() == c.GetId()
 		})
 	}

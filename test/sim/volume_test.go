@@ -7,6 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/ids"
 )
@@ -50,10 +51,10 @@ func awaitCopy(a *attempt, id string) {
 func takeSnapshot(a *attempt, id string, snapshot *copiespb.Snapshot) *copiespb.Volume {
 	a.call(&commandpb.CopiesSnapshot{Request: &copiespb.TakeSnapshotRequest{Fence: a.fence, Id: id, Snapshot: snapshot}})
 	v := awaitVolume(a, id, "a snapshot", func(v *copiespb.Volume) bool {
-		s := handover.FindSnapshot(v, snapshot.GetId())
+		s := v.Snapshot(snapshot.GetId())
 		return s == nil || s.GetRound() != nil
 	})
-	if handover.FindSnapshot(v, snapshot.GetId()) == nil {
+	if v.Snapshot(snapshot.GetId()) == nil {
 		check(errChangedWriter(v))
 	}
 	return v
@@ -106,13 +107,17 @@ func createVolumes(a *attempt) {
 
 // endFill waits until a volume has the files of its source, and gives it to the workspace.
 func endFill(a *attempt, id string) {
+	provideVolume(a, &copiespb.ProvideRequest{Name: awaitPass(a, id).GetName(), EndFill: true})
+}
+
+func awaitPass(a *attempt, id string) *copiespb.Volume {
 	v := awaitVolume(a, id, "the files", func(v *copiespb.Volume) bool {
 		return handover.Broken(v) || v.Holder(v.GetWriter()).GetHolding().GetFilledPass() >= v.GetFill().GetPass()
 	})
 	if handover.Broken(v) {
 		fail("cannot fill volume %s", v.GetName())
 	}
-	provideVolume(a, &copiespb.ProvideRequest{Name: v.GetName(), EndFill: true})
+	return v
 }
 
 // ownFiles returns the files of a volume that the attempt has mounted. The mount ends with the generation.
@@ -158,7 +163,12 @@ func restoreMissingVolume(a *attempt) {
 	fetched := spare{a.host.name, a.site.workspace + "_" + name + "." + a.job.GetId()}
 	a.storage.spares[fetched] = fetchedFiles{files, time.Now().Add(spareLifetime)}
 	err := try(func() {
-		id := provideVolume(a, &copiespb.ProvideRequest{Name: name, Writer: a.host.name, FillSource: fetched.name})
+		var id string
+		if state.MakesClones(a.tx) {
+			id = fillInStore(a, &copiespb.Seed{}, files).GetId()
+		} else {
+			id = provideVolume(a, &copiespb.ProvideRequest{Name: name, Writer: a.host.name, FillSource: fetched.name})
+		}
 		endFill(a, id)
 		if a.site.volume(name).GetId() == id { // Otherwise the user has removed it again.
 			a.site.acknowledge(name, files)

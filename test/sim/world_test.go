@@ -50,6 +50,7 @@ type shape struct {
 	volumes     []string
 	hasDatabase bool
 	hasBucket   bool // the cluster has one
+	makesClones bool // its machines have release 0.6
 }
 
 // result is what a run has shown.
@@ -78,6 +79,7 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 	}
 	w.shape = shape{volumes: []string{"files", "media"}[:1+w.random.IntN(2)], hasDatabase: w.chance(0.7)}
 	w.shape.hasBucket = w.chance(0.75)
+	w.shape.makesClones = seed%5 != 0
 	opening := openingOf(seed)
 	if opening != nil {
 		w.shape.hasDatabase = true

@@ -46,3 +46,12 @@ func TestADatabaseIsBackedUpInAClusterWithoutVolumesOrABucket(t *testing.T) {
 		Backup:    &jobpb.BackupWork{OnMachines: true},
 	}))
 }
+
+func TestARestoreLeavesItsRunnersSlotToDeployments(t *testing.T) {
+	b := newShop(t)
+	b.attach("only", func(r *runnerpb.Runner) { r.Slots, r.Build = 1, version.Build() })
+	restore := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_VOLUME_RESTORE, Project: "shop", Workspace: "other"}
+	rpctest.Put(b.Fixture, &jobpb.Job{Id: "restore", Spec: restore, State: jobpb.State_STATE_RUNNING, RunnerId: "only", Attempt: 1})
+	b.term(new(atomic.Int64))
+	b.running(b.submitSpec(operation("", nil)))
+}

@@ -18,42 +18,53 @@ func inState(s jobpb.State) state.JobFilter { return state.JobFilter{States: []j
 type capacity struct {
 	tx      *state.Tx
 	runners []*runnerpb.Runner // all attached runners, also those without free slots
-	free    map[string]int     // the number of free slots, by runner ID
-	total   int                // the number of free slots of all runners
+	free    map[pool]int       // the number of free slots
+	total   int                // the number of free slots that queued jobs could take
 	silent  map[string]bool    // the IDs of the runners that have not started their last job
 
 	expectsParts bool // a running job forks or destroys a workspace
 }
 
+// pool is the slots of one kind that a runner has.
+type pool struct {
+	runnerID string
+	kind     state.SlotPool
+}
+
+func poolOf(tx *state.Tx, runnerID string, job *jobpb.Job) pool {
+	return pool{runnerID, state.SlotPoolOf(tx, job.GetSpec())}
+}
+
 // freeSlots subtracts from the runners' slots the jobs that run and the jobs that are being assigned.
 func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]Assignment) capacity {
-	busy := make(map[string]int)
+	busy := make(map[pool]int)
 	for _, job := range running {
-		if assigning[job.GetId()].Job == nil && job.GetSpec().OccupiesSlot() {
-			busy[job.GetRunnerId()]++
+		if assigning[job.GetId()].Job == nil {
+			busy[poolOf(tx, job.GetRunnerId(), job)]++
 		}
 	}
 	for _, a := range assigning {
-		if a.Job.GetSpec().OccupiesSlot() {
-			busy[a.RunnerID]++
-		}
+		busy[poolOf(tx, a.RunnerID, a.Job)]++
 	}
-	c := capacity{tx: tx, free: make(map[string]int)}
+	c := capacity{tx: tx, free: make(map[pool]int)}
+	kinds := []state.SlotPool{state.OrdinarySlot, state.TransferSlot}
+	expectsTransfers := hasData(tx) // Otherwise a long queue is not read to its end for them.
 	c.expectsParts = slices.ContainsFunc(running, func(job *jobpb.Job) bool { return job.GetSpec().HasParts() })
 	for _, runner := range tx.Runners() {
 		if runner.GetState() != runnerpb.State_STATE_ATTACHED {
 			continue
 		}
 		c.runners = append(c.runners, runner)
-		if free := slots(runner) - busy[runner.GetId()]; free > 0 {
-			c.free[runner.GetId()] = free
-			c.total += free
+		for _, kind := range kinds {
+			own := pool{runner.GetId(), kind}
+			c.free[own] = max(kind.Size(runner)-busy[own], 0)
+			if kind == state.OrdinarySlot || expectsTransfers {
+				c.total += c.free[own]
+			}
 		}
 	}
 	return c
 }
-
-func slots(runner *runnerpb.Runner) int { return int(max(runner.GetSlots(), 1)) }
 
 // assign selects runners for queued jobs: the oldest job first, each to the runner
 // with the most free slots. It stops when there is no free slot left. Jobs that
@@ -74,7 +85,7 @@ func assign(
 			continue
 		}
 		selected = append(selected, Assignment{job, runner})
-		c.free[runner]--
+		c.free[poolOf(c.tx, runner, job)]--
 		c.total--
 		if c.total == 0 {
 			break
@@ -131,12 +142,16 @@ func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
 // best returns the ID of the runner with the most free slots that may take the job, or
 // "" if there is no such runner. A silent runner is the last resort.
 func (c capacity) best(job *jobpb.Job) (best string) {
+	free := func(runnerID string) int { return c.free[poolOf(c.tx, runnerID, job)] }
+	if !slices.ContainsFunc(c.runners, func(r *runnerpb.Runner) bool { return free(r.GetId()) > 0 }) {
+		return ""
+	}
 	for _, runner := range c.candidates(job) {
 		id := runner.GetId()
-		if c.free[id] <= reservedSlots(c.tx, runner, job) {
+		if free(id) <= reservedSlots(c.tx, runner, job) {
 			continue
 		}
-		better := c.free[id] > c.free[best]
+		better := free(id) > free(best)
 		if best != "" && c.silent[id] != c.silent[best] {
 			better = !c.silent[id]
 		}

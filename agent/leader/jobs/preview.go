@@ -34,7 +34,7 @@ func previewsLast(tx *state.Tx, queued iter.Seq[*jobpb.Job]) iter.Seq[*jobpb.Job
 // reservedSlots returns how many slots of a runner a job must leave free. A preview leaves the last one, unless the
 // runner has no other and so would never run a preview.
 func reservedSlots(tx *state.Tx, runner *runnerpb.Runner, job *jobpb.Job) int {
-	if slots(runner) > 1 && job.GetSpec().NeedsSlot() && isOfPreview(tx, job) {
+	if runner.GetSlots() > 1 && job.GetSpec().NeedsSlot() && isOfPreview(tx, job) {
 		return 1
 	}
 	return 0

@@ -115,7 +115,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 func waitingForSlot(tx *state.Tx, runners []*runnerpb.Runner, job *jobpb.Job) string {
 	hasReserved := false
 	for _, r := range runners {
-		free := slots(r) - tx.SlotsInUse(r.GetId())
+		free := state.FreeSlots(tx, r, job.GetSpec())
 		if free > reservedSlots(tx, r, job) {
 			return ""
 		}

@@ -37,7 +37,7 @@ func backedUpIn(tx *state.Tx, now time.Time) []backedUp {
 		}
 	}
 	for _, db := range tx.Databases(nil) {
-		if db.GetSpec().GetDisposable() {
+		if db.GetSpec().GetDisposable() || db.IsStopped() {
 			continue
 		}
 		all = append(all, backedUp{

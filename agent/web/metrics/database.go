@@ -14,7 +14,7 @@ func (c Config) databases() []family {
 			}
 			tx := c.Store.Read()
 			for _, db := range tx.Databases(nil) {
-				if db.GetState() == databasepb.State_STATE_READY {
+				if db.GetState() == databasepb.State_STATE_READY && !db.IsStopped() {
 					status := members.Status(tx, db, c.Now())
 					emit(number(holds(status)), db.GetApp().GetProject(), db.GetApp().GetWorkspace(), db.Name())
 				}

@@ -50,6 +50,7 @@ func (w World) endIfUseless(v *copiespb.Volume) {
 func (w World) begin(v *copiespb.Volume, reason copiespb.Handover_Reason, to string) {
 	v.Generation++
 	v.ConfirmersVersion++
+	v.Snapshots = slices.DeleteFunc(v.Snapshots, (*copiespb.Snapshot).IsOpenClone)
 	v.Handover = &copiespb.Handover{Reason: reason, From: v.GetWriter(), To: to, StartedAt: w.now()}
 	w.enter(v, handingOver)
 }

@@ -54,9 +54,15 @@ func (w World) recover(v *copiespb.Volume, known uint64) {
 // noteSnapshots records which snapshots the writer has taken, and drops those that it lacks.
 func noteSnapshots(v *copiespb.Volume, report *copiespb.Holding) {
 	for _, taken := range report.GetTaken() {
-		s := FindSnapshot(v, taken.GetId())
-		if s != nil && s.GetRound() == nil {
+		s := v.Snapshot(taken.GetId())
+		if s != nil && s.GetRound() == nil && s.GetClone() == nil {
 			s.Round = taken.GetRound()
+		}
+	}
+	for _, clone := range report.GetClones() {
+		s := v.Snapshot(clone.GetId())
+		if s.IsOpenClone() && s.GetClone().GetSealed() {
+			s.Round = clone.GetRound()
 		}
 	}
 	v.Snapshots = slices.DeleteFunc(v.Snapshots, func(s *copiespb.Snapshot) bool {

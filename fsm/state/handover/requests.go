@@ -191,7 +191,7 @@ func (w World) IsStranded(v *copiespb.Volume) bool {
 // Restore starts the handover of a volume to one of its snapshots. The present files become the snapshot with the ID
 // presentID. Restore changes v.
 func (w World) Restore(v *copiespb.Volume, snapshotID, presentID string) error {
-	s := FindSnapshot(v, snapshotID)
+	s := v.Snapshot(snapshotID)
 	switch {
 	case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP:
 		return errs.New(errs.NotFound, "volume %s has no snapshot %s: see \"waypoint volume list\"",

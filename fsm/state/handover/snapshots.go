@@ -26,15 +26,6 @@ const (
 	keptEvictions = 10
 )
 
-// FindSnapshot returns the snapshot of a volume that has the ID, or nil.
-func FindSnapshot(v *copiespb.Volume, id string) *copiespb.Snapshot {
-	at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetId() == id })
-	if at < 0 {
-		return nil
-	}
-	return v.GetSnapshots()[at]
-}
-
 // pruneSnapshots drops the old snapshots of a volume. A snapshot that is not taken yet pushes out no other, and none
 // is dropped before the writer has its files, because a restore may be about to read it.
 func (w World) pruneSnapshots(v *copiespb.Volume) {
@@ -49,6 +40,9 @@ func (w World) pruneSnapshots(v *copiespb.Volume) {
 		keep := true
 		switch {
 		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP || s.GetInitial():
+		case s.GetKind() == copiespb.Snapshot_KIND_STAGED: // Its job has ended while it was being installed.
+			keep = s.GetJobId() != ""
+		case s.GetKind() == copiespb.Snapshot_KIND_CACHE: // See cacheSnapshotsOf in package fsm.
 		case s.GetKind() == copiespb.Snapshot_KIND_SCHEDULE: // It ends with its checkpoint, or when room is short.
 			keep = s.GetOfCheckpoint()
 		case s.GetOfCheckpoint(): // It ends with its checkpoint.
@@ -107,7 +101,7 @@ type JobNeeding func(*copiespb.Snapshot) string
 // DeleteSnapshots deletes the snapshots with some IDs, or none if one of them is unknown or in use. It changes v.
 func DeleteSnapshots(v *copiespb.Volume, snapshotIDs []string, jobNeeding JobNeeding) error {
 	for _, id := range snapshotIDs {
-		s := FindSnapshot(v, id)
+		s := v.Snapshot(id)
 		if s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
 			return errs.New(errs.NotFound, `volume %s has no snapshot %s: see "waypoint volume snapshots %[1]s"`,
 				v.GetName(), id)
@@ -131,14 +125,16 @@ func (w World) Evict(v *copiespb.Volume, machine string, jobNeeding JobNeeding) 
 		return
 	}
 	for _, id := range Current(v, machine).GetEvict() {
-		s := FindSnapshot(v, id)
+		s := v.Snapshot(id)
 		if !v.MayEvict(s) {
 			continue
 		}
 		if err := DeleteSnapshots(v, []string{id}, jobNeeding); err != nil {
 			continue // The machine sees that the snapshot stays, and names another one.
 		}
-		v.Evictions = append(v.Evictions, &copiespb.Eviction{Snapshot: s, Machine: machine, EvictedAt: w.now()})
+		if s.IsListed() {
+			v.Evictions = append(v.Evictions, &copiespb.Eviction{Snapshot: s, Machine: machine, EvictedAt: w.now()})
+		}
 	}
 	v.Evictions = v.Evictions[max(0, len(v.Evictions)-keptEvictions):]
 }
@@ -148,7 +144,7 @@ func (w World) Evict(v *copiespb.Volume, machine string, jobNeeding JobNeeding) 
 func keepEarlierRounds(v *copiespb.Volume, earlier []*copiespb.Round) {
 	for _, round := range earlier {
 		isKept := func(s *copiespb.Snapshot) bool {
-			return s.GetRound().Compare(round) == 0 && s.GetKind() != copiespb.Snapshot_KIND_BACKUP
+			return s.GetRound().Compare(round) == 0 && s.IsListed()
 		}
 		takenAt := timestamppb.New(round.Time())
 		if !takenAt.IsValid() || slices.ContainsFunc(v.GetSnapshots(), isKept) {
@@ -181,7 +177,7 @@ func restoreRound(v *copiespb.Volume) {
 			s.Round = h.GetRound()
 		}
 	}
-	h.Round = FindSnapshot(v, h.GetSnapshotId()).GetRound()
+	h.Round = v.Snapshot(h.GetSnapshotId()).GetRound()
 }
 
 // abandonRestore gives up a restore whose writer has failed. The volume keeps its present files.

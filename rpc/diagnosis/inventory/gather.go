@@ -35,7 +35,9 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 		g.addVolumes(project)
 	}
 	for _, db := range tx.Databases(nil) {
-		g.addDatabase(db)
+		if !db.IsStopped() {
+			g.addDatabase(db)
+		}
 	}
 	g.cluster.OneMachine = tx.HasOneMachine()
 	if bucket := tx.Bucket(); bucket.Writable() {

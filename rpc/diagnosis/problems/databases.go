@@ -18,7 +18,7 @@ const (
 
 func (s *scan) checkDatabases() {
 	for _, db := range s.State.Databases(workspaceOf(s.Only)) {
-		if db.GetState() == databasepb.State_STATE_CREATING || db.GetState() == databasepb.State_STATE_DESTROYING {
+		if db.GetState() == databasepb.State_STATE_CREATING || db.GetState() == databasepb.State_STATE_DESTROYING || db.IsStopped() {
 			continue
 		}
 		status := members.Status(s.State, db, s.Now)

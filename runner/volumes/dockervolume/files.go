@@ -66,7 +66,7 @@ func (v *Volume) checkOwner() error {
 // Serve answers the calls of a filetree.Remote. It returns nil once the user has committed and the files are synced.
 // It may leave a call of user.Recv behind, which ends with the connection.
 func (v *Volume) Serve(ctx context.Context, f Files, user filetree.Conn) error {
-	if f.Copies == nil && f.Backup == nil {
+	if f.Copies == nil && f.Backup == nil && f.SnapshotDir == "" {
 		if err := v.checkOwner(); err != nil {
 			return err
 		}

@@ -13,25 +13,42 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Fetched is the files that a toolbox has in ScratchDir + DataDir, on the machine of a volume.
+// Fetched is the files of a backup on the machine of a volume.
 type Fetched struct {
 	Volume     *Volume
-	Files      *Toolbox
+	Files      *Toolbox // has them in ScratchDir + DataDir
+	Dir        string   // is set instead of Files for a directory of the machine
 	Entrypoint plugin.Binary
+}
+
+// mounts gives a container the files at ScratchDir + DataDir.
+func (f Fetched) mounts() container.HostConfig {
+	if f.Files != nil {
+		return container.HostConfig{VolumesFrom: []string{f.Files.id}}
+	}
+	return container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeBind, Source: f.Dir, Target: stagedDir}}}
+}
+
+// StartToolbox starts a toolbox that has the files in ScratchDir + DataDir.
+func (f Fetched) StartToolbox(ctx context.Context, image string) (*Toolbox, error) {
+	return f.Volume.startToolbox(ctx, image, f.mounts())
 }
 
 // Replay applies streams of "btrfs send" to the files, and syncs them. Source has the messages of filetree.ReplayData.
 // Replay may leave a call of source.Recv behind.
 func (f Fetched) Replay(ctx context.Context, source filetree.Conn) error {
-	host := container.HostConfig{VolumesFrom: []string{f.Files.id}}
-	return f.Volume.demand(ctx, f.Entrypoint, host, source, "--replay", stagedDir)
+	return f.Volume.demand(ctx, f.Entrypoint, f.mounts(), source, "--replay", stagedDir)
 }
 
-// Compare fails unless the volume has the same files.
-func (f Fetched) Compare(ctx context.Context) error {
-	own := engine.VolumeAt(f.Volume.name, DataDir, nil)
-	own.ReadOnly = true
-	host := container.HostConfig{VolumesFrom: []string{f.Files.id + ":ro"}, Mounts: []mount.Mount{own}}
+// Compare fails unless a directory of the machine has the same files. If dir is empty, the volume takes its place.
+func (f Fetched) Compare(ctx context.Context, dir string) error {
+	other := engine.VolumeAt(f.Volume.name, DataDir, nil)
+	if dir != "" {
+		other = mount.Mount{Type: mount.TypeBind, Source: dir, Target: DataDir}
+	}
+	other.ReadOnly = true
+	host := f.mounts()
+	host.Mounts = append(host.Mounts, other)
 	return f.Volume.demand(ctx, f.Entrypoint, host, nil, "--compare", DataDir, stagedDir)
 }
 

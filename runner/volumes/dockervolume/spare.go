@@ -2,11 +2,14 @@ package dockervolume
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/client"
 
+	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/runner/engine"
 )
@@ -42,4 +45,16 @@ func (v *Volume) Remove(ctx context.Context) error {
 		return err
 	}
 	return engine.RemoveVolume(ctx, v.engine, v.name)
+}
+
+// RemoveUsersOf removes the toolboxes and helpers that a lost job has left on a directory of the machine.
+func (v *Volume) RemoveUsersOf(ctx context.Context, dir string) error {
+	options := client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelToolbox)}
+	found, err := v.engine.ContainerList(ctx, options)
+	if err != nil {
+		return errs.New(errs.Unavailable, "list the containers of volume %s: %w", v.name, err)
+	}
+	return v.engine.RemoveContainers(ctx, slices.DeleteFunc(found.Items, func(c container.Summary) bool {
+		return !slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Source == dir })
+	}))
 }
