@@ -89,9 +89,6 @@ func (b *Backup) needs() (sitesByArch map[string][]string, data []setup.Data) {
 		for _, v := range c.GetVolumes() {
 			name := "volume " + v.GetName() + " of " + site.Name()
 			data = append(data, setup.Data{Name: name, Bytes: v.GetBytes(), Copies: int(v.GetOptions().GetCopies())})
-			if v.GetOptions() != nil { // A volume with copies is filled from a plain one.
-				data = append(data, setup.Data{Name: "the download of " + name, Bytes: v.GetBytes()})
-			}
 		}
 		for _, db := range c.GetDatabases() {
 			name := "database " + db.GetName() + " of " + site.Name()

@@ -28,6 +28,10 @@ import (
 
 const (
 	pollInterval = 500 * time.Millisecond
+	// submitLead is how long larger sites wait for the plan of a smaller one.
+	submitLead = time.Second
+	// progressInterval is the time between two lines about a long stage.
+	progressInterval = 30 * time.Second
 	// patience is how long the cluster may fail to answer, and may take to begin its regular work.
 	patience = 90 * time.Second
 )
@@ -79,8 +83,8 @@ func (c Cluster) Settings(ctx context.Context) (*bucketpb.Settings, error) {
 	return reply.GetSettings(), nil
 }
 
-// RestoreSites restores all sites that are not back yet, at the same time. The failure of a site is no error. The
-// jobs go on after ctx has ended, and the next call waits for them.
+// RestoreSites restores all sites that are not back yet, the smallest first and several at a time. The failure of a site
+// is no error. The jobs go on after ctx has ended, and the next call waits for them.
 func (c Cluster) RestoreSites(ctx context.Context) ([]*Site, error) {
 	settings, err := c.Settings(ctx)
 	if err != nil {
@@ -89,21 +93,7 @@ func (c Cluster) RestoreSites(ctx context.Context) ([]*Site, error) {
 	if c.Options.Manifest != "" {
 		c.until = settings.GetRestore().GetStateAt()
 	}
-	outcomes := []*Site{}
-	var restoring sync.WaitGroup
-	for _, site := range settings.GetRestore().GetSites() {
-		outcome := &Site{Project: site.GetProject(), Workspace: site.GetWorkspace(), LeftOut: site.GetLeftOut()}
-		outcomes = append(outcomes, outcome)
-		restoring.Go(func() {
-			if err := c.restoreSite(ctx, site, outcome); err != nil {
-				outcome.State, outcome.Problem = Failed, err.Error()
-			}
-			if ctx.Err() == nil {
-				c.Progress(site.Name(), outcome.State)
-			}
-		})
-	}
-	restoring.Wait()
+	outcomes := c.restoreAll(ctx, settings.GetRestore().GetSites())
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -114,7 +104,32 @@ func (c Cluster) RestoreSites(ctx context.Context) ([]*Site, error) {
 	return outcomes, c.awaitEnd(ctx)
 }
 
-func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *Site) error {
+// restoreAll returns the outcomes in the order of the sites. The cluster runs the jobs in the order of their submission.
+func (c Cluster) restoreAll(ctx context.Context, sites []*bucketpb.Site) []*Site {
+	outcomes := make([]*Site, len(sites))
+	total := newTally(sites)
+	var restoring sync.WaitGroup
+	for _, site := range slices.SortedStableFunc(slices.Values(sites), func(a, b *bucketpb.Site) int { return cmp.Compare(a.GetBytes(), b.GetBytes()) }) {
+		outcome := &Site{Project: site.GetProject(), Workspace: site.GetWorkspace(), LeftOut: site.GetLeftOut()}
+		outcomes[slices.Index(sites, site)] = outcome
+		submitting, submitted := context.WithTimeout(ctx, submitLead)
+		restoring.Go(func() {
+			defer submitted()
+			if err := c.restoreSite(ctx, site, outcome, submitted); err != nil {
+				outcome.State, outcome.Problem = Failed, err.Error()
+			}
+			if ctx.Err() == nil {
+				c.Progress(site.Name(), outcome.State+total.add(site, outcome))
+			}
+		})
+		<-submitting.Done()
+	}
+	restoring.Wait()
+	return outcomes
+}
+
+// restoreSite calls submitted once the site has a job.
+func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *Site, submitted func()) error {
 	progress, err := c.progressOf(ctx, site)
 	if err != nil {
 		return err
@@ -123,6 +138,7 @@ func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *
 		if outcome.JobID, err = c.ensureJob(ctx, site, progress, outcome); err != nil {
 			return err
 		}
+		submitted()
 		if err := c.awaitJob(ctx, site, outcome.JobID); err != nil {
 			return err
 		}
@@ -249,7 +265,7 @@ func (c Cluster) awaitJob(ctx context.Context, site *bucketpb.Site, id string) e
 		}
 	}
 	show("restoring in job " + id)
-	answeredAt := time.Now()
+	answeredAt, progressAt := time.Now(), time.Now()
 	for range pace.Attempts(ctx, pollInterval) {
 		reply, err := jobpb.NewJobServiceClient(c.Conn).Get(ctx, &jobpb.GetRequest{Id: id})
 		if err == nil {
@@ -257,8 +273,13 @@ func (c Cluster) awaitJob(ctx context.Context, site *bucketpb.Site, id string) e
 		}
 		job := reply.GetJob()
 		show(job.GetWaiting())
+		isProgressDue := time.Since(progressAt) > progressInterval
 		for _, stage := range job.GetStages() {
 			show(output.StageTitle(stage))
+			if isProgressDue && stage.GetEndedAt() == nil && stage.GetMessage() != "" {
+				progressAt = time.Now()
+				show(output.StageTitle(stage) + ": " + stage.GetMessage())
+			}
 		}
 		switch {
 		case time.Since(answeredAt) > patience:
