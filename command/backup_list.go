@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -21,15 +22,25 @@ func backupListCommand() *cli.Command {
 	f := cli.NewFlags()
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ReadFlags(f)
+	var at string
+	atFlag(f, &at, "with a path: list only its versions up to this `time`")
 	return &cli.Command{
 		Synopsis: "List the backups of a workspace",
+		Args:     "[VOLUME:PATH]",
 		Help: `A backup is an earlier state of a site, on the machines or in the bucket. The list begins with the newest one,
 and "waypoint restore" goes back to any of them. The size of a database is known only in the bucket.
 
-Backups in the bucket outlive their workspace. Only admins see those of a destroyed project.`,
-		Examples: `waypoint backup list -project=shop`,
-		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
+Backups in the bucket outlive their workspace. Only admins see those of a destroyed project.
+
+Below the list, you see which times the journal covers, its gaps, and when many files were deleted or changed.
+With VOLUME:PATH, the command lists the versions that the journal has of that file or directory instead.`,
+		Examples: `waypoint backup list -project=shop
+			waypoint backup list uploads:/2026/photo.jpg`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if len(args) > 0 || at != "" {
+				return listVersions(ctx, env, conn, scope, args, at)
+			}
 			return conn.RunIn(ctx, env, scope, func(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
 				workspace := cmp.Or(sel.Workspace, "default")
 				backups, err := listHistory(ctx, cc, sel.Project, workspace)
@@ -46,14 +57,24 @@ Backups in the bucket outlive their workspace. Only admins see those of a destro
 					table = savedTable(env, saved.GetCheckpoints())
 				}
 				listing := &historypb.Listing{Checkpoints: saved.GetCheckpoints(), Backups: backups}
-				return conn.Show(env, listing, output.TableOrHint(table, `No backups. Make one with "waypoint backup now".`))
+				if len(saved.GetCheckpoints()) > 0 {
+					listing.Journal, err = prepare.Timeline(ctx, cc, sel.Project, workspace)
+				}
+				if err != nil {
+					fmt.Fprintf(env.Stderr, "Warning: the list lacks the journal: %v\n", err)
+				}
+				return conn.Show(env, listing, func(w io.Writer) error {
+					err := output.TableOrHint(table, `No backups. Make one with "waypoint backup now".`)(w)
+					showJournal(w, listing.GetJournal(), env.Now())
+					return err
+				})
 			})
 		},
 	}
 }
 
 func historyTable(env *cli.Env, backups []*historypb.Backup) *output.Table {
-	table := output.NewTable("ID", "TAKEN", "REASON", "VERSIONS", "SIZE", "PLACE")
+	table := output.NewTable("ID", "TAKEN", "REASON", "VERSIONS", "SIZE", "PLACE").PinLast()
 	for _, b := range backups {
 		size := "-"
 		if b.GetBytes() > 0 {

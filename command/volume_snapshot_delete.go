@@ -27,7 +27,8 @@ func volumeDeleteSnapshotCommand() *cli.Command {
 		Help: `It asks, and then deletes the snapshots on all machines of the volume. The present files, forks and backups
 stay. It deletes nothing if a running deployment, fork or restore needs one of the snapshots.
 
-SNAPSHOT is an ID from "waypoint volume snapshots", or a value of the column BEFORE that only one snapshot has.`,
+SNAPSHOT is an ID from "waypoint volume snapshots", or a value of the column BEFORE that only one snapshot has. The ID of a
+recent backup in the bucket names the snapshot that the machines keep to restore it faster.`,
 		Examples: `waypoint volume delete-snapshot uploads web/v12
 			waypoint volume delete-snapshot -auto-approve uploads v10 v11`,
 		Flags:    f,
@@ -81,6 +82,9 @@ func volumesAndSnapshots(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (name
 func snapshotIDs(v *copiespb.Volume, names []string) (ids []string, err error) {
 	for _, name := range names {
 		matches := snapshotsNamed(v, name)
+		if cached := v.Snapshot(name); cached.GetKind() == copiespb.Snapshot_KIND_CACHE {
+			matches = []*copiespb.Snapshot{cached}
+		}
 		if len(matches) == 0 {
 			return nil, errs.New(errs.NotFound,
 				`volume %s has no snapshot %q: see "waypoint volume snapshots %[1]s"`, v.GetName(), name)
@@ -98,9 +102,13 @@ func snapshotIDs(v *copiespb.Volume, names []string) (ids []string, err error) {
 func describeDeletion(v *copiespb.Volume, ids []string, now time.Time) string {
 	var states []string
 	for _, s := range v.GetSnapshots() {
-		if slices.Contains(ids, s.GetId()) {
+		if slices.Contains(ids, s.GetId()) && s.IsListed() {
 			states = append(states, fmt.Sprintf("%s (%s)", snapshotEvent(s), output.Ago(now, s.GetCreatedAt())))
 		}
+	}
+	if len(states) == 0 {
+		return fmt.Sprintf("A restore of volume %s/%s may then take longer. Delete %s?",
+			v.GetProject(), v.GetName(), amount.Count(len(ids), "snapshot"))
 	}
 	return fmt.Sprintf("Volume %s/%s in workspace %s can then no longer go back to before %s. Delete %s?",
 		v.GetProject(), v.GetName(), v.GetWorkspace(), strings.Join(states, " or "), amount.Count(len(ids), "snapshot"))

@@ -15,8 +15,9 @@ const columnGap = 2
 // Table is a list with aligned columns. If it is too wide, it leaves out columns
 // without values and prints the last columns below their row.
 type Table struct {
-	rows  [][]string
-	texts map[int]string // printed below the row with this index
+	rows     [][]string
+	texts    map[int]string // printed below the row with this index
+	pinsLast bool
 }
 
 // NewTable starts a table with its header.
@@ -44,6 +45,12 @@ func (t *Table) Optional(header string) *Table {
 			t.rows[i] = slices.Delete(row, column, column+1)
 		}
 	}
+	return t
+}
+
+// PinLast keeps the last column in its row. If the table is too wide, the columns before it go below.
+func (t *Table) PinLast() *Table {
+	t.pinsLast = true
 	return t
 }
 
@@ -105,8 +112,12 @@ func (t *Table) layout(widths []int) (columns, below []int) {
 		}
 	}
 	for len(columns) > 2 && total > maxWidth {
-		last := columns[len(columns)-1]
-		columns = columns[:len(columns)-1]
+		at := len(columns) - 1
+		if t.pinsLast {
+			at--
+		}
+		last := columns[at]
+		columns = slices.Delete(columns, at, at+1)
 		below = slices.Insert(below, 0, last)
 		total -= widths[last] + columnGap
 	}

@@ -130,6 +130,11 @@ func (t *timeline) addReleases(newestFirst []*deploymentpb.Release) {
 	}
 }
 
+// UsesBucket reports whether the workspace may have a journal.
+func (t *timeline) UsesBucket() bool {
+	return slices.ContainsFunc(t.Entries, func(e timelineEntry) bool { return e.Backup != nil && e.Backup.GetInBucket() })
+}
+
 // Day returns the entry's date in UTC.
 func (e timelineEntry) Day() string { return e.At.AsTime().Format("Monday, January 2, 2006") }
 
