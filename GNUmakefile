@@ -303,6 +303,11 @@ bench-volume-pauses: prepare-hosts
 bench-restore: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='CostsSeconds$$|^TestCostOfTheJournal$$|^TestACheckpointHas' ./test/hosts -bars
 
+# Its peer is restic.
+.PHONY: bench-size
+bench-size: setup-test
+	WAYPOINT_TEST_BARS=1 $(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=faults -run='^TestCostOfSize$$' ./test/restore
+
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors
 bench-neighbors: prepare-hosts

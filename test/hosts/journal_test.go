@@ -37,11 +37,17 @@ const (
 func startJournaled(t *testing.T, machines ...string) (*Lab, *s3.Store, string) {
 	l := startNetwork(t)
 	l.Add(Ready, machines...)
-	store := s3.ServeSeaweedFS(t, l.Listen(), cached("../seaweedfs/bin/weed"))
+	store, recoveryFile := initJournaled(l, machines...)
+	return l, store, recoveryFile
+}
+
+// initJournaled is startJournaled for machines that run already.
+func initJournaled(l *Lab, machines ...string) (*s3.Store, string) {
+	store := s3.ServeSeaweedFS(l.t, l.Listen(), cached("../seaweedfs/bin/weed"))
 	recoveryFile := filepath.Join(l.dir, "waypoint.recovery")
 	l.Waypoint(slices.Concat([]string{"machine", "init"}, asRoot(machines), []string{"-domain=" + Domain})...)
 	setUpBucket(l, store, recoveryFile)
-	return l, store, recoveryFile
+	return store, recoveryFile
 }
 
 func asRoot(machines []string) (targets []string) {

@@ -50,6 +50,7 @@ func startMachine(t *testing.T) shop {
 func startMachineOf(t *testing.T, programs string) shop {
 	store := mountStore(t)
 	s := newShop(t, programs)
+	s.volumeDir = store
 	must.NoError(t, s.cluster.Start(t.Context(), 1))
 	s.startDaemon("machine", "agent", "-addr="+s.cluster.Nodes[0].Addr, "-ca="+s.cluster.CA, "-token="+s.registerMachine(),
 		"-data-dir="+filepath.Join(s.cluster.Dir, "machine"), "-volume-dir="+store)
@@ -67,7 +68,7 @@ func mountStore(t *testing.T) string {
 		t.Skipf("this test needs btrfs: %v", err)
 	}
 	dir := t.TempDir()
-	const script = `cd "$0"; truncate --size=4G image; mkfs.btrfs --quiet image; mkdir store; mount -o loop image store`
+	const script = `cd "$0"; truncate --size=12G image; mkfs.btrfs --quiet image; mkdir store; mount -o loop image store`
 	if out, err := exec.Command("sh", "-ec", script, dir).CombinedOutput(); err != nil {
 		t.Fatalf("make a btrfs: %v\n%s", err, out)
 	}

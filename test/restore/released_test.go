@@ -206,6 +206,9 @@ func (s shop) restoreSite() {
 func emptyEngine(t *testing.T) {
 	const script = `ours="--quiet --filter=label=waypoint.project=shop"
 		docker ps --all $ours | xargs --no-run-if-empty docker rm --force
+		for volume in $(docker volume ls $ours); do
+			docker ps --all --quiet --filter=volume=$volume | xargs --no-run-if-empty docker rm --force
+		done
 		docker volume ls $ours | xargs --no-run-if-empty docker volume rm
 		docker network ls $ours | xargs --no-run-if-empty docker network rm`
 	harness.Prints(t, exec.Command("sh", "-ec", script), 0, "")

@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 type shop struct {
 	*testing.T
 	cluster   *harness.Cluster
-	onlyFiles bool // the project lacks the database
+	volumeDir string // the store of volumes, if there is a machine
+	onlyFiles bool   // the project lacks the database
 }
 
 // newShop prepares a cluster that containers can reach. It starts no server.

@@ -42,6 +42,7 @@ type Store struct {
 	server      *http.Server
 	interceptor atomic.Pointer[Interceptor]
 	flaky       flakiness
+	meter       meter
 	mu          sync.Mutex
 	reachable   bool
 	conns       map[net.Conn]bool
@@ -94,7 +95,8 @@ func serve(t testing.TB, listener net.Listener, handler http.Handler) *Store {
 	ca := testcert.NewCA(t)
 	s := &Store{Endpoint: "https://" + listener.Addr().String(), CA: ca.PEM(), reachable: true, conns: map[net.Conn]bool{}}
 	s.handler = handler
-	s.server = &http.Server{Handler: inRegion(s.intercepted(s.flaky.before(handler))), ConnState: s.track, ErrorLog: log.New(io.Discard, "", 0)}
+	withFaults := inRegion(s.intercepted(s.flaky.before(handler)))
+	s.server = &http.Server{Handler: s.meter.before(withFaults), ConnState: s.track, ErrorLog: log.New(io.Discard, "", 0)}
 	var serving sync.WaitGroup
 	config := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, host)}}
 	serving.Go(func() { _ = s.server.Serve(tls.NewListener(listener, config)) })

@@ -1,0 +1,99 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"flag"
+	"regexp"
+	"testing"
+	"time"
+
+	"waypoint/test/photos"
+)
+
+var photoCount = flag.Int("photos", 100_000, "how many files the large site has")
+
+// largeSite is WordPress with MariaDB and many photos.
+type largeSite struct{ *site }
+
+// TestALargeSiteGoesBackAndForth has disks on which the site does not fit twice.
+func TestALargeSiteGoesBackAndForth(t *testing.T) {
+	l := StartCapped(t, Ready, Caps{Memory: "5G", Tasks: 8000, Disk: "10G"})
+	initJournaled(l, "a", "b", "c")
+	s := largeSite{deployWordPress(l)}
+	s.app = restoredWordPress{s.app.(*wordpress)}
+	archive := photos.Archive(*photoCount)
+	defer archive.Close()
+	upload := l.Laptop("waypoint", "exec", "-project=wordpress", "-app=wordpress", "--", "tar", "-xC", "/var/www/html")
+	upload.Stdin = archive
+	l.show(upload)
+	s.backUp(l)
+	for _, m := range l.Machines {
+		m.Run(`set -- $(df --output=size,used --block-size=1M / | tail -n 1)
+			lacking=$(($1 * 7 / 10 - $2))
+			[ $lacking -le 0 ] || fallocate --length=${lacking}M /ballast`)
+		t.Log(m.Run("df -h /"))
+	}
+	runSteps(l, []namedStep{
+		{"at first", func(l *Lab) { s.goBackAndForth(l, "a", func() {}) }},
+		{"without local snapshots", s.goBackWithoutSnapshots},
+		{"after a failover", s.goBackAfterFailover},
+	})
+}
+
+func (s largeSite) shell(l *Lab, script string) string {
+	l.t.Helper()
+	return l.Waypoint("exec", "-project=wordpress", "-app=wordpress", "--", "sh", "-ec", "cd /var/www/html; "+script)
+}
+
+func (s largeSite) backUp(l *Lab) (id string) {
+	awaitVolumes(l, s.project, isWhole)
+	return regexp.MustCompile(`backup (\w{26}) of`).FindStringSubmatch(l.Waypoint("backup", "now", "-project=wordpress"))[1]
+}
+
+func (s largeSite) goBackWithoutSnapshots(l *Lab) {
+	id := s.backUp(l)
+	s.goBackAndForth(l, "a", func() {
+		for _, volume := range []string{"wordpress", "db"} {
+			l.Waypoint("volume", "delete-snapshot", "-project=wordpress", approve, volume, id)
+		}
+	})
+}
+
+func (s largeSite) goBackAfterFailover(l *Lab) {
+	s.backUp(l)
+	victim := awaitVolumes(l, s.project, isWhole).GetWriter()
+	witness := map[bool]string{true: "b", false: "a"}[victim == "a"]
+	s.goBackAndForth(l, witness, func() {
+		l.PowerOff(victim)
+		defer s.Start(l.t.Context(), s.pause, Addr(witness))()
+		awaitWrites(l, s.site)
+	})
+}
+
+// goBackAndForth damages a photo, and calls meanwhile. Then it restores the site and undoes that, while a visitor uses a machine.
+func (s largeSite) goBackAndForth(l *Lab, machine string, meanwhile func()) {
+	describe := "find photos -type f | wc -l; sha256sum " + photos.Path(0)
+	visitAll(l, s.site)()
+	sound := s.shell(l, describe)
+	awaitJournals(l, s.site)
+	at := nextSecond(l)
+	damaged := s.shell(l, "echo damage >>"+photos.Path(0)+"; "+describe)
+	meanwhile()
+
+	s.failures = nil
+	began := time.Now()
+	stop := s.Start(l.t.Context(), s.pause, Addr(machine))
+	l.t.Cleanup(stop)
+	printed := l.Waypoint("restore", "-project=wordpress", approve, at)
+	l.t.Logf("the restore has taken %s", time.Since(began).Round(time.Second))
+	wantAll(l.t, s.shell(l, describe), sound)
+	runUndo(l, printed)
+	wantAll(l.t, s.shell(l, describe), damaged)
+	ended := time.Now()
+	awaitWrites(l, s.site)
+	stop()
+	s.wantNoFailure(l)
+	fragileSite{versionedSite: versionedSite{site: s.site}}.forget(began, ended)
+	s.wantAll(l)
+}
