@@ -38,6 +38,7 @@ func TestACloneCostsItsChanges(t *testing.T) {
 			t.Errorf("the volume still has the clones %v: %v", left, err)
 		}
 
+		must.NoError(t, p.writer.SetAside(p.generation))
 		p.generation++
 		must.NoError(t, p.writer.MakeLive(p.generation, p.last))
 		p.shell(`test "$(echo $(cat link))" = "first second"; test ! -e later; echo third >>note`)

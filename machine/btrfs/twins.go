@@ -25,7 +25,8 @@ const twinsFile = "twins"
 type birth struct {
 	transaction uint64
 	fileType    uint32 // as in the mode of stat
-	time        [12]byte
+	device      uint64
+	target      string // of a symbolic link
 }
 
 func (b birth) isTwinOf(other birth) bool {
