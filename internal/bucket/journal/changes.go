@@ -154,7 +154,7 @@ func (t *changeTree) outcomes() map[string]outcome {
 			present[name] = outcome{journalpb.PathChange_KIND_CREATED, n.file.isDir}
 		case n.origin == "" || (n.isMoved && n.origin != name):
 			present[name] = outcome{kind: journalpb.PathChange_KIND_MOVED_HERE}
-			gone[n.origin] = outcome{kind: journalpb.PathChange_KIND_MOVED_AWAY}
+			gone[n.origin] = outcome{journalpb.PathChange_KIND_MOVED_AWAY, n.isMoved}
 		case n.file.isWritten:
 			present[name] = outcome{kind: journalpb.PathChange_KIND_CHANGED}
 		}
@@ -166,8 +166,9 @@ func (t *changeTree) outcomes() map[string]outcome {
 	delete(gone, "")
 	for name, before := range gone {
 		now, isReplaced := present[name]
+		takesFilesAlong := before.isDir && before.kind == journalpb.PathChange_KIND_MOVED_AWAY
 		switch {
-		case !isReplaced:
+		case !isReplaced, takesFilesAlong && now.kind == journalpb.PathChange_KIND_CREATED:
 			present[name] = before
 		case now.kind == journalpb.PathChange_KIND_CREATED && !now.isDir: // Many programs save a file by a rename.
 			present[name] = outcome{kind: journalpb.PathChange_KIND_CHANGED}

@@ -34,8 +34,8 @@ func TestAPlanAndItsReplaysDownloadEachEntryOnce(t *testing.T) {
 			t.Errorf("the streams are %q: %v", got, err)
 		}
 	}
-	if got := downloads.Load(); got != 5 {
-		t.Errorf("five entries have taken %d downloads", got)
+	if got := downloads.Load(); got != 4 {
+		t.Errorf("the four entries after the base have taken %d downloads", got)
 	}
 }
 
