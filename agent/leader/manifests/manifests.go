@@ -127,7 +127,9 @@ func standsInFor(earlier, c *checkpointpb.Checkpoint) bool {
 	isOnChain := earlier.GetJournal() != nil && state.WorkspaceOf(earlier) == state.WorkspaceOf(c) &&
 		earlier.GetJournal().GetFolder() == c.GetJournal().GetFolder() && earlier.GetJournal().GetChain() == c.GetJournal().GetChain()
 	isSamePlace := func(a, b *backuppb.Store) bool { return a.GetGateway() && a.Location() == b.Location() }
-	return isOnChain && earlier.IsWhole() && c.GetReason() == backuppb.Reason_REASON_SCHEDULE && len(c.WithoutJournal()) == 0 &&
+	isPlain := func(v *checkpointpb.Volume) bool { return v.GetId() == "" && v.GetBackupId() != "" }
+	isFollowed := len(c.WithoutJournal()) == 0 && !slices.ContainsFunc(c.GetVolumes(), isPlain)
+	return isOnChain && isFollowed && earlier.IsWhole() && c.GetReason() == backuppb.Reason_REASON_SCHEDULE &&
 		maps.Equal(earlier.Deployments(), c.Deployments()) && slices.EqualFunc(earlier.Stores(), c.Stores(), isSamePlace)
 }
 
