@@ -183,7 +183,7 @@ func (j Fork) Here(ctx context.Context) (string, error) {
 			return "", err
 		}
 		defer open.volume.Close()
-		if open.stages() {
+		if stages(open) {
 			return forkInStore(ctx, open, s)
 		}
 		return open.forkBackup(ctx, s)

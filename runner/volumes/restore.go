@@ -113,7 +113,7 @@ func (r *Restore) Fetch(ctx context.Context) (string, error) {
 		return "", err
 	}
 	r.replacement = &replacement{job: j}
-	if j.stages() {
+	if stages(j) {
 		if err := r.fetchInStore(ctx, j); err != nil {
 			return "", fmt.Errorf("%w; nothing was changed", err)
 		}
@@ -307,7 +307,7 @@ func (j *openJob) findCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	if err != nil {
 		return nil, err
 	}
-	if j.timeOfData() != nil {
+	if timeOfData(j) != nil {
 		return all, nil // The cluster has chosen the one backup that the job may read.
 	}
 	slices.SortStableFunc(all, func(a, b backupCopy) int { return b.Time.Compare(a.Time) })
@@ -334,8 +334,8 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 		list := func(ctx context.Context, repo *restic.Repository) error {
 			snapshots, err := allowedSnapshots(ctx, repo, j.work.GetBackupId())
 			for _, s := range snapshots {
-				if j.timeOfData() != nil {
-					s.Time = j.timeOfData().AsTime()
+				if timeOfData(j) != nil {
+					s.Time = timeOfData(j).AsTime()
 				}
 				all = append(all, backupCopy{Snapshot: s, place: place})
 			}

@@ -19,7 +19,7 @@ import (
 // backups in its own bucket, so only others need restic for that.
 func pastInStore(ctx context.Context, j *openJob) ([]backupCopy, error) {
 	if j.work.GetBackupId() != "" {
-		backup := restic.Snapshot{ID: j.work.GetBackupId(), Time: j.timeOfData().AsTime()}
+		backup := restic.Snapshot{ID: j.work.GetBackupId(), Time: timeOfData(j).AsTime()}
 		return []backupCopy{{Snapshot: backup, place: j.backups.Location()}}, nil
 	}
 	toolbox, err := j.volume.Scratch(ctx, j.image())
@@ -31,10 +31,10 @@ func pastInStore(ctx context.Context, j *openJob) ([]backupCopy, error) {
 }
 
 // stages reports whether the job can build the past of its volume in the store.
-func (j *openJob) stages() bool { return j.hasCopies() && j.work.GetMakesClones() }
+func stages(j *openJob) bool { return j.hasCopies() && j.work.GetMakesClones() }
 
 // timeOfData returns the time of the job's point or checkpoint, or nil. Restic's time is older if the files had not changed.
-func (j *openJob) timeOfData() *timestamppb.Timestamp {
+func timeOfData(j *openJob) *timestamppb.Timestamp {
 	return cmp.Or(j.point.GetTakenAt(), j.work.GetTakenAt())
 }
 
@@ -72,7 +72,7 @@ func (f *filesJob) serveFromStore(ctx context.Context, s Source) (bool, error) {
 	j, v := f.job, s.GetCopies()
 	hasSnapshot := v.OriginFor(&copiespb.Seed{SnapshotId: j.work.GetSnapshotId()}).GetRound() != nil
 	replays := j.point.Changes(s.Name())
-	if !j.stages() || !canBeMounted(v) || j.checkWriter(v) != nil || !(hasSnapshot || replays) {
+	if !stages(j) || !canBeMounted(v) || j.checkWriter(v) != nil || !(hasSnapshot || replays) {
 		return false, nil
 	}
 	copies, err := pastInStore(ctx, j)

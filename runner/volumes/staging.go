@@ -116,7 +116,7 @@ func stageVolume(ctx context.Context, j *Job, engine *dockervolume.Volume, seed 
 	fill := s.volume.GetFill()
 	s.hasBase = fill.GetPass() == 1 && fill.GetOrigin().GetRound() != nil
 	s.isEmpty = fill.GetPass() == 1 && fill.GetOrigin() == nil
-	if err := engine.RemoveUsersOf(ctx, s.files().Dir); err != nil {
+	if err := dockervolume.RemoveUsersOf(ctx, engine, s.files().Dir); err != nil {
 		return nil, err
 	}
 	return s, s.awaitPass(ctx, fill.GetPass())

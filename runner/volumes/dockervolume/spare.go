@@ -47,8 +47,8 @@ func (v *Volume) Remove(ctx context.Context) error {
 	return engine.RemoveVolume(ctx, v.engine, v.name)
 }
 
-// RemoveUsersOf removes the toolboxes and helpers that a lost job has left on a directory of the machine.
-func (v *Volume) RemoveUsersOf(ctx context.Context, dir string) error {
+// RemoveUsersOf removes the toolboxes and helpers that a lost job has left on a directory of a volume's machine.
+func RemoveUsersOf(ctx context.Context, v *Volume, dir string) error {
 	options := client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelToolbox)}
 	found, err := v.engine.ContainerList(ctx, options)
 	if err != nil {
