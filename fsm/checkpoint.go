@@ -60,7 +60,7 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	if o.active(nodeVersion8) {
 		if row.GetKept() != nil && o.Unrestored(row.GetProject(), row.GetWorkspace()) {
 			row.Kept.AfterFailure = true
-			row.Inexact = append(row.Inexact, "a restore had replaced only a part of it")
+			row.Kept.HalfRestored = true
 		}
 		row.ForJobId = job.GetSpec().GetPartOf().GetJobId()
 		row.WasDown = cmp.Or(o.Job(row.GetForJobId()), job).GetSpec().GetCheckpoint().GetRestore().GetWasDown()

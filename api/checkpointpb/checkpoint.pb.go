@@ -526,7 +526,9 @@ type Kept struct {
 	// is the next.
 	Standalone bool `protobuf:"varint,900,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	// copies counts the jobs that have begun to save a copy in the bucket.
-	Copies        uint32 `protobuf:"varint,901,opt,name=copies,proto3" json:"copies,omitempty"`
+	Copies uint32 `protobuf:"varint,901,opt,name=copies,proto3" json:"copies,omitempty"`
+	// half_restored is true if a restore had replaced only a part of the data. Since node version 8.
+	HalfRestored  bool `protobuf:"varint,1000,opt,name=half_restored,json=halfRestored,proto3" json:"half_restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -608,6 +610,13 @@ func (x *Kept) GetCopies() uint32 {
 		return x.Copies
 	}
 	return 0
+}
+
+func (x *Kept) GetHalfRestored() bool {
+	if x != nil {
+		return x.HalfRestored
+	}
+	return false
 }
 
 // Settings are the rows that were deleted with a workspace or its project, and that its data and its apps need.
@@ -1141,7 +1150,7 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\aobjects\x18\x05 \x01(\tR\aobjects\"I\n" +
 	"\bOriginal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
-	"\x04kept\x18\x02 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\xc1\x02\n" +
+	"\x04kept\x18\x02 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\xe7\x02\n" +
 	"\x04Kept\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\tR\x04verb\x12&\n" +
 	"\vdeployments\x18\x02 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12;\n" +
@@ -1151,7 +1160,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"standalone\x18\x84\a \x01(\bR\n" +
 	"standalone\x12\x17\n" +
-	"\x06copies\x18\x85\a \x01(\rR\x06copies\"M\n" +
+	"\x06copies\x18\x85\a \x01(\rR\x06copies\x12$\n" +
+	"\rhalf_restored\x18\xe8\a \x01(\bR\fhalfRestored\"M\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_SUCCEEDED\x10\x01\x12\x12\n" +

@@ -18,6 +18,9 @@ func Compare(tx *state.Tx, c, present *checkpointpb.Checkpoint, now time.Time) *
 	compareVolumes(tx, r, present)
 	compareDatabases(tx, r, present, now)
 	compareApps(tx, r, present)
+	if c.GetKept().GetHalfRestored() {
+		r.Obstacle = "a restore had replaced only a part of the data"
+	}
 	return r
 }
 

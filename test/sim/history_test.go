@@ -133,6 +133,10 @@ func restoreInPlaceOf(a *attempt) (*projectpb.Restore, *checkpointpb.Checkpoint)
 	return r, c
 }
 
+func isHalfReplaced(db *databasepb.Database) bool {
+	return !db.IsFormer() && db.GetRename().GetPending()
+}
+
 func restoreInPlace(a *attempt) {
 	work := a.spec.GetCheckpoint().GetRestore()
 	r, c := restoreInPlaceOf(a)
@@ -146,7 +150,6 @@ func restoreInPlace(a *attempt) {
 		recreate(a, r, from)
 		return
 	}
-	isHalfReplaced := func(db *databasepb.Database) bool { return !db.IsFormer() && db.GetRename().GetPending() }
 	if !a.isForced() && slices.ContainsFunc(a.site.databases(), isHalfReplaced) {
 		fail("the present state cannot be saved")
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -66,5 +67,7 @@ func openWithUnfinishedRestore(p *process, s *site) {
 	p.waitUntil(time.Minute, func() bool { return len(p.tx.DraftCheckpoint(project, s.workspace).GetApps()) == 0 })
 	ask(p, &commandpb.JobCancel{Id: id})
 	p.waitUntil(time.Minute, func() bool { return state.JobEnded(p.tx.Job(id)) })
-	runPlan(p, requestFor(s, kept.GetId(), ""))
+	request := requestFor(s, kept.GetId(), "")
+	request.Force = slices.ContainsFunc(s.databases(), isHalfReplaced)
+	runPlan(p, request)
 }
