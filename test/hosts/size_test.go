@@ -4,10 +4,12 @@ package hosts
 
 import (
 	"flag"
+	"fmt"
 	"regexp"
 	"testing"
 	"time"
 
+	"waypoint/test/must"
 	"waypoint/test/photos"
 )
 
@@ -24,7 +26,7 @@ func TestALargeSiteGoesBackAndForth(t *testing.T) {
 	s.app = restoredWordPress{s.app.(*wordpress)}
 	archive := photos.Archive(*photoCount)
 	defer archive.Close()
-	upload := l.Laptop("waypoint", "exec", "-project=wordpress", "-app=wordpress", "--", "tar", "-xC", "/var/www/html")
+	upload := l.Laptop("waypoint", "exec", "-i", "-project=wordpress", "-app=wordpress", "--", "tar", "-xC", "/var/www/html")
 	upload.Stdin = archive
 	l.show(upload)
 	s.backUp(l)
@@ -96,4 +98,51 @@ func (s largeSite) goBackAndForth(l *Lab, machine string, meanwhile func()) {
 	s.wantNoFailure(l)
 	fragileSite{versionedSite: versionedSite{site: s.site}}.forget(began, ended)
 	s.wantAll(l)
+}
+
+// smallSiteFile is the Compose file of a site whose page is a random text in its volume.
+const smallSiteFile = `services:
+  %s:
+    image: busybox
+    command: sh -c "[ -e /data/index.html ] || cat /proc/sys/kernel/random/uuid >/data/index.html; exec httpd -f -h /data"
+    ports: ["80:80"]
+    volumes: ["files:/data"]
+volumes:
+  files:
+`
+
+func TestFortySitesRebootAndComeBackOnAnotherMachine(t *testing.T) {
+	l, _, recoveryFile := startJournaled(t, "a")
+	var sites []*site
+	pages := map[string]string{}
+	for i := range 40 {
+		name := fmt.Sprint("site", i)
+		upIn(l, name, map[string]string{"compose.yaml": fmt.Sprintf(smallSiteFile, name)})
+		page, err := l.Get(urlOf(name))
+		must.NoError(t, err)
+		pages[name] = page
+		sites = append(sites, &site{project: name})
+	}
+	awaitPages := func(after string, began time.Time) {
+		for name, want := range pages {
+			l.Until(10*time.Minute, func() error {
+				if page, err := l.Get(urlOf(name)); page != want {
+					return fmt.Errorf("%s has the page %q, want %q: %v", name, page, want, err)
+				}
+				return nil
+			})
+		}
+		t.Logf("all sites answer %s after %s", time.Since(began).Round(time.Second), after)
+	}
+	awaitJournals(l, sites...)
+	began := time.Now()
+	l.Waypoint("machine", "reboot", "-force", "a")
+	awaitPages("the command to reboot", began)
+
+	awaitJournals(l, sites...)
+	loseMachines(l)
+	addWithoutImages(l, "d")
+	began = time.Now()
+	l.Waypoint("machine", "init", "root@d", "-restore="+recoveryFile)
+	awaitPages("the command to restore", began)
 }
