@@ -81,7 +81,9 @@ func (s largeSite) goBackAndForth(l *Lab, machine string, meanwhile func()) {
 	awaitJournals(l, s.site)
 	at := nextSecond(l)
 	damaged := s.shell(l, "echo damage >>"+photos.Path(0)+"; "+describe)
+	visitAll(l, s.site)() // Their confirmed writes take the damage to the copies.
 	meanwhile()
+	wantAll(l.t, s.shell(l, describe), damaged)
 
 	s.failures = nil
 	began := time.Now()
