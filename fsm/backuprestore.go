@@ -234,6 +234,7 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 	if r.GetPhase() == projectpb.Restore_PHASE_FETCHING {
 		return r, nil
 	}
+	branchAfterAbandoned(o, project, workspace, c)
 	return r, returnSettings(o, c, workspace)
 }
 

@@ -1,10 +1,12 @@
 package fsm_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
@@ -103,6 +105,25 @@ func TestRestoreReplacesAServingWorkspaceOnlyOnRequest(t *testing.T) {
 	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "late", Spec: up}))
 	m.refused(errs.Conflict, m.do(applyDatabase("db", "db", creating)))
 	m.refused(errs.Conflict, m.as(m.startAlone("fork", forkSpec("default", "try")), &commandpb.ForkBegin{}))
+}
+
+func TestDataThatAnAbandonedRestoreLeavesDescendsFromNoKnownState(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint(&checkpointpb.Volume{Name: "photos", BackupId: "p"})
+	older := proto.CloneOf(m.store.Read().Checkpoint("saved"))
+	older.Id, older.Volumes = "older", older.GetVolumes()[1:]
+	entry := m.store.Begin()
+	state.Put(entry.Command(), older)
+	entry.Commit(m.index, m.now)
+	m.startAlone("first", restoreInto("default"))
+	m.failJob("first")
+
+	other := restoreInto("default")
+	other.Checkpoint.Id = "older"
+	m.startAlone("second", other)
+	branches := m.store.Read().Project("shop").BranchesOf("default")
+	if len(branches) != 1 || branches[0].GetSourceAt() != nil || !slices.Equal(branches[0].GetVolumes(), []string{"photos"}) {
+		t.Errorf("the branches are %v, want one without a source for the volume that only the first restore has", branches)
+	}
 }
 
 func TestAReplacementIsRepeatedBeforeItsKilledJobHasExpired(t *testing.T) {

@@ -138,6 +138,26 @@ func branchInSteps(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
 	addBranch(o, c.GetProject(), b)
 }
 
+// branchAfterAbandoned is called when a job begins to replace a workspace whose restore in steps is unfinished. That restore
+// has recorded no branch, although any of its parts may have got its data. So these parts descend from no known state.
+// The new job's backup may be nil. Its parts are left out, because they get their branch before they serve again.
+func branchAfterAbandoned(o *op, project, workspace string, next *checkpointpb.Checkpoint) {
+	r := o.WorkspaceRestore(project, workspace)
+	abandoned := o.Checkpoint(r.GetCheckpointId())
+	if abandoned == nil || !o.Unrestored(project, workspace) {
+		return
+	}
+	parts, replaced := branchTo(abandoned, workspace, ""), branchTo(next, workspace, "")
+	b := &projectpb.Branch{
+		Workspace: workspace,
+		Volumes:   slices.DeleteFunc(parts.Volumes, func(name string) bool { return slices.Contains(replaced.Volumes, name) }),
+		Databases: slices.DeleteFunc(parts.Databases, func(name string) bool { return slices.Contains(replaced.Databases, name) }),
+	}
+	if len(b.Volumes)+len(b.Databases) > 0 {
+		addBranch(o, project, b)
+	}
+}
+
 // branchToSnapshot is called when a volume returns to a snapshot outside of an atomic update.
 func branchToSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) {
 	b := &projectpb.Branch{

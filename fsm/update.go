@@ -84,6 +84,7 @@ func newUpdate(o *op, job *jobpb.Job) (*updatepb.Update, error) {
 	if err := checkConditions(o, state.WorkspaceOf(spec), state.ActionOperate, state.InTest); err != nil && o.active(nodeVersion8) {
 		return nil, err
 	}
+	branchAfterAbandoned(o, spec.GetProject(), spec.GetWorkspace(), nil) // The update's backup will have that half of a site.
 	u := &updatepb.Update{
 		Id: job.GetId(), JobId: job.GetId(), Project: spec.GetProject(), Workspace: spec.GetWorkspace(), StartedAt: o.now,
 	}
