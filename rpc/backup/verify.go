@@ -35,6 +35,9 @@ func (s *Service) Verify(ctx context.Context, req *checkpointpb.VerifyRequest) (
 	// The leader checks the earlier folders. One that cannot be read any more must not stop new backups.
 	list = slices.DeleteFunc(list, func(c *checkpointpb.Checkpoint) bool { return c.GetFolder() != tx.Bucket().GetFolder() })
 	finishing := asFinished(tx, tx.CheckpointSavedBy(job), req.GetFinishing())
+	if slices.ContainsFunc(list, func(c *checkpointpb.Checkpoint) bool { return hasAllObjects(c, finishing) }) {
+		return &checkpointpb.VerifyResponse{}, nil // The job has had that checkpoint verified a moment ago.
+	}
 	if finishing != nil {
 		list = append(list, finishing)
 	}
@@ -71,4 +74,12 @@ func asFinished(tx *state.Tx, c *checkpointpb.Checkpoint, req *checkpointpb.Fini
 		}
 	}
 	return c
+}
+
+// hasAllObjects reports whether a complete checkpoint names all objects that a finishing one needs. The latter may be nil.
+func hasAllObjects(earlier, finishing *checkpointpb.Checkpoint) bool {
+	isNewVolume := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != earlier.Volume(v.GetName()).GetBackupId() }
+	isNewImage := func(i *checkpointpb.Image) bool { return i.GetDigest() != earlier.Image(i.GetName()).GetDigest() }
+	return finishing != nil && len(earlier.GetMissing()) == 0 && len(finishing.GetDatabases()) == 0 &&
+		!slices.ContainsFunc(finishing.GetVolumes(), isNewVolume) && !slices.ContainsFunc(finishing.GetImages(), isNewImage)
 }

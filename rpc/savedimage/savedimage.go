@@ -78,6 +78,14 @@ func (s *Service) admit(ctx context.Context, allows func(*caller) bool) (*caller
 
 func (c *caller) saves() bool { return c.spec.SavesCheckpoint() || state.SavesImages(c.tx, c.job) }
 
+// hasVerified reports whether the job has found all objects of a checkpoint in the bucket. A backup begins with that search,
+// which leaves out outlines.
+func (c *caller) hasVerified(saved *checkpointpb.Checkpoint) bool {
+	isSearched := c.spec.BacksUpWorkspace() && c.tx.Meta().NodeVersion >= 8 &&
+		slices.Contains(c.tx.OwnCheckpoints(c.spec.GetProject(), c.spec.GetWorkspace()), saved)
+	return isSearched && len(saved.GetMissing()) == 0
+}
+
 // reads reports whether the job restores a checkpoint, or saves the checkpoint's workspace.
 func (c *caller) reads(id string) bool {
 	saved := c.tx.Checkpoint(id)
@@ -114,10 +122,11 @@ func (s *Service) FindImage(
 		if image == nil || !c.continues(saved) {
 			continue
 		}
-		if c.store(saved.GetFolder()).Check(ctx, image) != nil {
+		isOwn := saved.GetFolder() == c.tx.Bucket().GetFolder()
+		isVerified := isOwn && c.hasVerified(saved)
+		if !isVerified && c.store(saved.GetFolder()).Check(ctx, image) != nil {
 			break // The job saves the image again, and meets the failure itself if the bucket is away.
 		}
-		isOwn := saved.GetFolder() == c.tx.Bucket().GetFolder()
 		return &checkpointpb.FindImageResponse{Image: image, CheckpointId: saved.GetId(), InOwnFolder: isOwn}, nil
 	}
 	return &checkpointpb.FindImageResponse{}, nil

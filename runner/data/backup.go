@@ -25,26 +25,61 @@ func BackUp(ctx context.Context, j Job) error {
 	if j.Spec.GetBackup().GetOnMachines() {
 		return backUpOnMachines(ctx, j)
 	}
-	return whileBucketWorks(ctx, imageBucket(j).Try, func(ctx context.Context) error { return backUpInBucket(ctx, j) })
+	hasDatabases, err := Databases(j).Archives().Exist(ctx)
+	if err != nil {
+		return err
+	}
+	var c *checkpointpb.Checkpoint
+	if !hasDatabases { // If no file has changed either, no tool writes to the bucket, and so the bucket needs no probe.
+		c, err = j.beginBackup(ctx)
+		if err != nil {
+			return err
+		}
+		if j.isUnchanged(ctx, c) {
+			return j.saveCheckpoint(ctx, c)
+		}
+	}
+	return whileBucketWorks(ctx, imageBucket(j).Try, func(ctx context.Context) (err error) {
+		if c == nil {
+			c, err = j.beginBackup(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		return j.saveCheckpoint(ctx, c)
+	})
 }
 
-func backUpInBucket(ctx context.Context, j Job) error {
+// beginBackup checks the earlier backups, and takes the checkpoint.
+func (j Job) beginBackup(ctx context.Context) (*checkpointpb.Checkpoint, error) {
 	// Restic would begin a repository anew that has lost its objects, after which nobody could undelete them.
 	earlier, err := j.verify(ctx, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if count := int(earlier.GetIncomplete()); count > 0 {
 		j.warn(fmt.Errorf(`objects of %s are gone from the bucket: see "waypoint backup status"`, amount.Count(count, "earlier backup")))
 	}
-	archives := Databases(j).Archives()
-	if err := archives.AwaitBaseBackups(ctx); err != nil {
+	if err := Databases(j).Archives().AwaitBaseBackups(ctx); err != nil {
 		j.warn(err) // Archive refuses a database that still lacks its backup.
 	}
-	c, err := TakeCheckpoint(ctx, j.Job)
-	if err != nil {
-		return err
+	return TakeCheckpoint(ctx, j.Job)
+}
+
+// isUnchanged reports whether the bucket is known to have all data of a checkpoint already.
+func (j Job) isUnchanged(ctx context.Context, c *checkpointpb.Checkpoint) bool {
+	api := volumepb.NewVolumeServiceClient(j.Conn)
+	for _, v := range c.GetVolumes() {
+		work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: v.GetName()})
+		if err != nil || (work.GetBackups() != nil && work.GetSaving().GetUnchanged() == nil) {
+			return false
+		}
 	}
+	return len(c.GetDatabases()) == 0
+}
+
+func (j Job) saveCheckpoint(ctx context.Context, c *checkpointpb.Checkpoint) error {
+	archives := Databases(j).Archives()
 	request := &checkpointpb.FinishRequest{Fence: j.Fence, DatabaseBytes: map[string]uint64{}}
 	var failures []error
 	for _, db := range c.GetDatabases() {

@@ -31,6 +31,12 @@ const (
 	maxComplaint = 500
 )
 
+// Exist reports whether the workspace has any database.
+func (a Archives) Exist(ctx context.Context) (bool, error) {
+	list, err := a.job.list(ctx)
+	return len(list) > 0, err
+}
+
 // AwaitBaseBackups waits until each database has a backup from which its archive leads to the present. The servers make
 // one by themselves for a new database or bucket, after a failover, and after a failure.
 func (a Archives) AwaitBaseBackups(ctx context.Context) error {

@@ -17,14 +17,19 @@ type meter struct {
 
 // Measure returns the traffic during a function, of the URLs that contain a text. Calls must not overlap.
 func (s *Store) Measure(text string, during func()) (sum Traffic) {
-	s.meter.swap(map[string]Traffic{})
-	during()
-	for url, traffic := range s.meter.swap(nil) {
+	for url, traffic := range s.MeasureEach(during) {
 		if strings.Contains(url, text) {
 			sum = sum.plus(traffic)
 		}
 	}
 	return sum
+}
+
+// MeasureEach is like Measure, for each URL by itself.
+func (s *Store) MeasureEach(during func()) map[string]Traffic {
+	s.meter.swap(map[string]Traffic{})
+	during()
+	return s.meter.swap(nil)
 }
 
 func (t Traffic) plus(other Traffic) Traffic {

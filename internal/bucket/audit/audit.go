@@ -116,6 +116,9 @@ func (k *Checker) checkRepository(ctx context.Context, r repository, parts []par
 		cache := k.cacheOf(r.place.Path())
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
+		if cache.hasAll(ctx, r, parts) {
+			return nil
+		}
 		check, err = cache.open(ctx, r)
 	}
 	if err != nil {

@@ -134,15 +134,8 @@ func TestWhatARestoreNeedsIsLookedFor(t *testing.T) {
 func TestAnIndexIsDownloadedOnceAndARefusalIsNoFinding(t *testing.T) {
 	f := newFixture(t)
 	f.missing()
-	var downloads atomic.Int32
-	f.store.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-		if strings.Contains(r.URL.Path, "/volumes/") {
-			downloads.Add(1)
-		}
-		return false
-	})
-	if f.missing(); downloads.Load() > 0 {
-		t.Errorf("the second check has read %d objects of restic", downloads.Load())
+	if requests := f.store.Measure("volumes", func() { f.missing() }).Requests; requests != 1 {
+		t.Errorf("the second check of a repository of restic has taken %d requests, want one listing", requests)
 	}
 	f.store.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
 		w.WriteHeader(http.StatusForbidden)

@@ -53,6 +53,16 @@ type resticSnapshot struct {
 	Tree string    `json:"tree"`
 }
 
+// hasAll lists a repository only once, which is enough to show that nothing is missing. While restic is at work, that listing
+// can lack objects that exist, so false means nothing.
+func (c *resticCache) hasAll(ctx context.Context, r repository, parts []part) bool {
+	objects, err := r.list(ctx, "")
+	if err != nil || c.load(ctx, r, objects) != nil || c.checkPacks(objects) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(parts, func(p part) bool { return c.check(p) != nil })
+}
+
 // open brings the cache up to date, and returns the check of a single backup.
 func (c *resticCache) open(ctx context.Context, r repository) (func(part) error, error) {
 	var err error
