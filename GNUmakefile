@@ -306,7 +306,7 @@ bench-restore: prepare-hosts
 # Its peer is restic.
 .PHONY: bench-size
 bench-size: setup-test
-	WAYPOINT_TEST_BARS=1 $(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=faults -run='^TestCostOfSize$$' ./test/restore
+	WAYPOINT_TEST_BARS=1 $(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=faults -run='^TestCostOfSize' ./test/restore
 
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -152,4 +153,26 @@ func TestWhichCopiesShouldConfirm(t *testing.T) {
 			t.Errorf("%s: got %v (a change: %t), want %v", name, got, isChange, c.want)
 		}
 	}
+}
+
+func TestALagHasTheProgressOfAFirstCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLedger(nil, 0)
+		l.setCopies([]string{"b"}, func(string) bool { return false }, time.Now())
+		l.ask("b", time.Now())
+		want := func(attempt uint32, bytes uint64) {
+			t.Helper()
+			if got := l.lags(time.Now())[0].GetFirstCopy(); got.GetAttempt() != attempt || got.GetBytes() != bytes {
+				t.Errorf("the first copy is at %v, want %d bytes in attempt %d", got, bytes, attempt)
+			}
+		}
+		first := &l.copies["b"].firstCopy
+		first.note(10, true)
+		<-time.After(lagLimit)
+		first.note(500, false)
+		first.note(600, false) // That is too soon for another report.
+		want(1, 500)
+		first.note(10, true)
+		want(2, 10)
+	})
 }

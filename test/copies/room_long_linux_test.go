@@ -71,6 +71,29 @@ func TestAStoreThatFillsUpEvictsTheOldestSnapshotThatMayGo(t *testing.T) {
 	}
 }
 
+func TestACachedSnapshotGoesBeforeTheStoreIsFillingUp(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	for _, m := range c.machines {
+		m.config.Store.Limit = 768 << 20
+	}
+	c.switchOn()
+	c.awaitWriter("a", "b", "c")
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "HOURLY", Kind: copiespb.Snapshot_KIND_SCHEDULE, OfCheckpoint: true}, 20)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "CACHED", Kind: copiespb.Snapshot_KIND_CACHE, OfCheckpoint: true}, 20)
+	c.keepInSnapshot(&copiespb.Snapshot{Id: "NEWEST", Kind: copiespb.Snapshot_KIND_DEPLOYMENT}, 1)
+
+	dir := c.machine("b").config.Store.Dir
+	disk, err := diskspace.Measure(dir)
+	must.NoError(t, err)
+	wantedFree := btrfs.Usage{Used: disk.Size, Limit: disk.Size}.CacheExcess()
+	c.machine("a").script(fmt.Sprintf("fallocate -l %d '%s/ballast'", disk.Free-wantedFree+10<<20, dir))
+	c.awaitGone("CACHED")
+	if v := c.state(); len(v.GetSnapshots()) != 2 || len(v.GetEvictions()) > 0 {
+		t.Errorf("the volume has the snapshots %v, after the evictions %v", v.GetSnapshots(), v.GetEvictions())
+	}
+}
+
 func TestACopyWithLessRoomFallsBehindAndCatchesUp(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
