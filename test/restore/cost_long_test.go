@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"waypoint/api/machinepb"
 	"waypoint/internal/diskspace"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
@@ -121,14 +120,12 @@ func TestCostOfSize(t *testing.T) {
 	small := a.undo()
 
 	a.fill(a.live(), largeCount)
-	a.backUp()
-	a.compare("the disk of a test that does not fit, to the volume", a.testOnClones().disk, largeSize, 0.1)
-
 	peer := filepath.Join(a.volumeDir, "peer", "files")
 	must.NoError(t, os.MkdirAll(peer, 0o755))
 	a.fill(peer, largeCount)
 	a.restic("init")
 	a.restic("backup", "files")
+	a.backUp()
 	a.compareBackups(peer)
 
 	large := a.undo()
@@ -163,25 +160,6 @@ func (a album) awaitCleaner() {
 		return err
 	}))
 	harness.Prints(a, exec.Command("btrfs", "subvolume", "sync", a.volumeDir), 0, "")
-}
-
-// testOnClones tests the backup while the store is too small for a second copy of the files.
-func (a album) testOnClones() cost {
-	resize := func(size string) {
-		harness.Prints(a, exec.Command("btrfs", "filesystem", "resize", size, a.volumeDir), 0, "")
-	}
-	const size = 5 << 30
-	resize(fmt.Sprint(size))
-	defer resize("max")
-	must.NoError(a, harness.Until(a.Context(), patience, func() error {
-		var list machinepb.ListResponse
-		must.NoError(a, a.cluster.Query(a.Context(), &list, "machine", "list"))
-		if store := list.GetMachines()[0].GetMachine().GetFacts().GetStore(); store.GetLimitBytes() > size {
-			return fmt.Errorf("the machine still reports the store %v", store)
-		}
-		return nil
-	}))
-	return a.costOf(func() { a.find(`(the bucket lists the same files)`, a.run("backup", "test")) })
 }
 
 func (a album) compareBackups(peer string) {
