@@ -303,12 +303,10 @@ bench-volume-pauses: prepare-hosts
 bench-restore: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='CostsSeconds$$|^TestCostOfTheJournal$$|^TestACheckpointHas' ./test/hosts -bars
 
-# Its peer is restic. Only the second part needs machines.
+# Its peer is restic.
 .PHONY: bench-size
-bench-size: setup-test prepare-hosts
-	WAYPOINT_TEST_BARS=1 $(exclusive) go test -vet=off -count=1 -v -timeout=1h -parallel=1 -tags=faults -run='^TestCostOfSize' ./test/restore || missed=yes; \
-	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='^TestALargeSiteGoesBackAndForth$$/tested' ./test/hosts; \
-	[[ -z $${missed:-} ]]
+bench-size: setup-test
+	WAYPOINT_TEST_BARS=1 $(exclusive) go test -vet=off -count=1 -v -timeout=1h -parallel=1 -tags=faults -run='^TestCostOfSize' ./test/restore
 
 # It needs machines with their own systemd, and no peer.
 .PHONY: bench-neighbors

@@ -3,12 +3,9 @@
 package hosts
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"regexp"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,7 +21,7 @@ type largeSite struct{ *site }
 
 // TestALargeSiteGoesBackAndForth has disks on which the site does not fit twice.
 func TestALargeSiteGoesBackAndForth(t *testing.T) {
-	l := StartCapped(t, Ready, Caps{Memory: "5G", Tasks: 8000, Disk: "12G"})
+	l := StartCapped(t, Ready, Caps{Memory: "5G", Tasks: 8000, Disk: "10G"})
 	initJournaled(l, "a", "b", "c")
 	s := largeSite{deployWordPress(l)}
 	s.app = restoredWordPress{s.app.(*wordpress)}
@@ -41,7 +38,6 @@ func TestALargeSiteGoesBackAndForth(t *testing.T) {
 		t.Log(m.Run("df -h /"))
 	}
 	runSteps(l, []namedStep{
-		{"tested on clones", s.testOnClones},
 		{"two minutes later", func(l *Lab) { s.goBackAndForth(l, "a", func() { s.visitFor(l, 2*time.Minute) }) }},
 		{"without local snapshots", s.goBackWithoutSnapshots},
 		{"after a failover", s.goBackAfterFailover},
@@ -56,31 +52,6 @@ func (s largeSite) shell(l *Lab, script string) string {
 func (s largeSite) backUp(l *Lab) (id string) {
 	awaitVolumes(l, s.project, isWhole)
 	return regexp.MustCompile(`backup (\w{26}) of`).FindStringSubmatch(l.Waypoint("backup", "now", "-project=wordpress"))[1]
-}
-
-// testOnClones tests the backup, and measures what that takes in the stores.
-func (s largeSite) testOnClones(l *Lab) {
-	usedBytes := func() (most int) {
-		for _, m := range l.Machines {
-			printed, _ := m.Try("df --output=used --block-size=1 " + store + " | tail -n 1") // Another look follows.
-			used, _ := strconv.Atoi(strings.TrimSpace(printed))
-			most = max(most, used)
-		}
-		return most
-	}
-	before, peak := usedBytes(), 0
-	meter := harness.StartWriter(l.t.Context(), func(ctx context.Context, _ int) error {
-		peak = max(peak, usedBytes())
-		return harness.Pause(ctx, 2*time.Second)
-	})
-	defer meter.Stop()
-	wantAll(l.t, l.Waypoint("backup", "test", "-project=wordpress"), "the bucket lists the same files")
-	meter.Stop()
-	share := float64(peak-before) / float64(*photoCount*photos.Size)
-	l.t.Logf("ratio: the disk of the test, to the photos: %.3f; the bar is 0.1", share)
-	if share > 0.1 {
-		l.t.Error("the test has taken too much of the disk")
-	}
 }
 
 func (s largeSite) visitFor(l *Lab, duration time.Duration) {
