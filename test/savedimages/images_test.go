@@ -21,6 +21,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/audit"
 	"waypoint/internal/bucket/blobs"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
@@ -152,6 +153,12 @@ func TestADamagedLayerIsNamedAndSavedAgain(t *testing.T) {
 
 	rpctest.WantError(t, w.read(c), errs.Invalid, object, "damaged")
 	rpctest.WantError(t, w.store.Check(t.Context(), c.GetImages()[0]), errs.NotFound, object, "image web")
+	// A backup begins with this comparison, and the cluster records what it finds.
+	found, err := new(audit.Checker).Check(t.Context(), w.store.Client, w.Store.Read().Bucket(), []*checkpointpb.Checkpoint{c})
+	must.NoError(t, err)
+	c = proto.CloneOf(c)
+	c.Missing = found[c.GetId()]
+	rpctest.Put(w.Fixture, c)
 	if w.finds() {
 		t.Error("an image that lacks a layer counts as saved")
 	}
