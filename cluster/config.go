@@ -73,9 +73,8 @@ type Config struct {
 
 	// dial replaces the network in tests.
 	dial func(addr string, limit time.Duration) (net.Conn, error)
-	// clock replaces this node's clock in tests, and synchronized the kernel's opinion of it.
-	clock        func() time.Time
-	synchronized func() bool
+	// clock replaces this node's clock in tests.
+	clock func() time.Time
 }
 
 // Tuning holds the timers and limits of a profile.

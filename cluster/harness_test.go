@@ -354,7 +354,8 @@ func (s nodeService) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*
 			return nil, errs.ToStatus(errs.New(errs.Unauthenticated, "not a member"))
 		}
 	}
-	resp := s.c.Consensus.Clock.Compare(req)
+	local, settled := s.c.Consensus.Clock.Compare(req.GetClockSettled())
+	resp := &nodepb.ConfirmResponse{Time: local.UnixNano(), ClockSettled: settled}
 	if req.GetGossipKey() {
 		resp.GossipKey = s.c.Membership.GossipKeys.Current()
 	}

@@ -59,11 +59,7 @@ func (v *visitor) timeLeft(tx *state.Tx) time.Duration {
 	case token.GetExpiresAt() == nil:
 		return cookieLifetime
 	}
-	left := token.GetExpiresAt().AsTime().Sub(v.cfg.Now())
-	if v.cfg.HeldStep != nil {
-		left -= v.cfg.HeldStep()
-	}
-	return left
+	return token.GetExpiresAt().AsTime().Sub(v.cfg.Now())
 }
 
 // watch returns a context that ends with the visitor's token, so that no WebSocket or stream outlives the token.

@@ -65,11 +65,7 @@ func (a *Authority) Run(ctx context.Context, ready <-chan struct{}) error {
 		return nil
 	}
 	clock := a.cfg.Consensus.Clock
-	// Clients judge the certificate by their own clocks. If two times differ, it must last for the later one.
-	now := func() (time.Time, bool) {
-		offset := clock.Offset()
-		return clock.Now().Add(max(offset, 0)), clock.Synced() && offset.Abs() < time.Hour
-	}
+	now := func() (time.Time, bool) { return clock.Now(), clock.Synced() }
 	return a.cfg.Certificate.run(ctx, a.cfg.Secrets.Store, now, a.cfg.Changed)
 }
 

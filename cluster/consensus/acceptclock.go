@@ -47,12 +47,13 @@ func (c *Clock) AcceptAsLeader(
 	resp := &clusterpb.AcceptClockResponse{
 		ClusterTime: timestamppb.New(now),
 		Clocks:      timestamppb.New(time.Unix(0, c.base+int64(c.at))),
-		Held:        c.held > 0,
+		Held:        c.held,
 	}
-	step := resp.GetHeld() && !req.GetCheck()
+	step := c.held && !req.GetCheck()
 	if step {
-		c.witnessed = c.base
+		c.settled = false // advance holds back a large step only while settled is set.
 		c.advance(c.elapsed(), unixNano(c.replica.store.Meta().Time), true)
+		c.settled = true
 	}
 	c.mu.Unlock()
 	if !step {

@@ -3,7 +3,6 @@ package certs
 import (
 	"bytes"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -76,8 +75,7 @@ func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duratio
 	if !allChallenges(tx) || tx.UIHost() != tx.URLSettings().UIHost() {
 		wait = time.Minute // The version of the node protocol cannot be watched, so it is polled.
 	}
-	names := wanted(tx)
-	for _, name := range names {
+	for _, name := range wanted(tx) {
 		action, at := p.plan(tx, name, now)
 		switch {
 		case action == idle:
@@ -87,13 +85,6 @@ func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duratio
 			return step{action, name}, 0 // Orders come before all other steps, because visitors may be waiting.
 		case due.action == idle:
 			due = step{action, name}
-		}
-	}
-	for _, c := range tx.Certificates() {
-		// Until it expires, the certificate of a removed domain saves an order if that domain returns.
-		isLeftOver := c.GetOrdered() && !slices.Contains(names, c.GetName()) && !tx.IsCertificateInUse(c)
-		if due.action == idle && isLeftOver && c.GetNotAfter().AsTime().Before(now) {
-			due = step{dropCertificate, c.GetName()}
 		}
 	}
 	return due, wait
@@ -164,8 +155,7 @@ func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.T
 	default:
 		orderAt = p.renewal(own)
 	}
-	isOfWrongClock := own.GetRetryAt().AsTime().Sub(now) > 2*maxRetry
-	if !p.retryNow[name] && !isOfWrongClock {
+	if !p.retryNow[name] {
 		orderAt = clock.Later(orderAt, own.GetRetryAt().AsTime())
 	}
 
