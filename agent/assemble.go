@@ -28,6 +28,7 @@ import (
 	"waypoint/cluster/consensus"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/clock"
 	"waypoint/internal/link"
 	"waypoint/internal/memlimit"
 	"waypoint/protocol"
@@ -111,6 +112,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 		NodeName:    c.Self.GetName(),
 		Ranges:      protocol.Current(),
 		Now:         c.Consensus.Clock.Now,
+		Latest:      c.Consensus.Clock.Latest,
 		Logger:      a.logger.Named("api"),
 		UIKey:       a.http.uiKey,
 		TokenCalls:  int(cfg.TokenCalls),
@@ -187,7 +189,7 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 		Sealer:   keyring,
 		Account:  a.acmeAccount,
 		Provider: a.dnsProvider,
-		Now:      now,
+		Now:      clock.Now,
 		Logger:   a.logger.Named("certs"),
 	})
 	a.unlessReplaced("certificates", certificates.Run)

@@ -28,12 +28,14 @@ func memberConfig(open members.Open, grant members.Grant) func(*state.Tx, string
 
 // maintainDatabases backs up the databases whose members are attached to this node, until ctx ends.
 func (a *Agent) maintainDatabases(ctx context.Context) error {
+	clock := a.cluster.Consensus.Clock
 	return maintenance.Run(ctx, maintenance.Config{
 		NodeID: a.node.ID,
 		Store:  a.node.Store,
 		Apply:  a.cluster.Consensus.Apply,
 		Exec:   a.runInMember,
 		Now:    a.node.Now,
+		Ahead:  func() time.Duration { return max(clock.HeldStep(), clock.Offset()) },
 		Logger: a.logger.Named("database"),
 	})
 }

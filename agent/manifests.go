@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"waypoint/agent/leader"
 	"waypoint/agent/leader/audits"
@@ -22,6 +23,13 @@ func (a *Agent) lookAfterBucket(store *state.Store) {
 	c := a.cluster
 	now := c.Consensus.Clock.Now
 	logger := a.logger.Named("bucket")
+	c.Consensus.Clock.AskOutside(func(ctx context.Context, now time.Time, tolerance time.Duration) (agrees, hasAnswered bool) {
+		client, err := a.bucket.Client(store.Read())
+		if err != nil { // The cluster has no bucket.
+			return false, false
+		}
+		return client.Remote().ConfirmsTime(ctx, now, tolerance)
+	})
 	a.lookedForMark = make(chan struct{})
 	looked := sync.OnceFunc(func() { close(a.lookedForMark) })
 	a.whileLeader("marks", marks.Task{Store: store, Client: a.bucket.Client, Now: now, Looked: looked, Logger: logger}.Run)

@@ -95,6 +95,8 @@ func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.
 func (a *Agent) vitals(dataDir string) *nodepb.Vitals {
 	v := &nodepb.Vitals{Runners: a.runners.Disks(), Certificates: map[string]*nodepb.Validity{}, Sites: a.edge.Sites()}
 	v.SilentMachines = a.silentMachines()
+	v.ClockOffset = int64(a.cluster.Consensus.Clock.Offset())
+	v.ClocksAhead = int64(a.cluster.Consensus.Clock.HeldStep())
 	for _, u := range diskspace.Of(dataDir) {
 		v.Disks = append(v.Disks, &runnerpb.Disk{Path: "its data directory", Used: u.Used, Free: u.Free})
 	}

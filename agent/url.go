@@ -75,6 +75,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		Port:      a.urlPort(),
 		Proxies:   proxies,
 		Now:       a.cluster.Consensus.Clock.Now,
+		HeldStep:  a.cluster.Consensus.Clock.HeldStep,
 		Logger:    a.logger.Named("edge"),
 		Connect: func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error) {
 			if port != 0 && store.Read().Deployment(instance.GetDeploymentId()).GetService().GetOwnAddress() {

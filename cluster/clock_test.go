@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/nodepb"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/test/must"
@@ -14,7 +15,10 @@ import (
 // clocks are those of a cluster's nodes; each can be set wrong at any time.
 type clocks map[string]*wrongClock // by name
 
-type wrongClock struct{ offset, reads atomic.Int64 }
+type wrongClock struct {
+	offset, reads atomic.Int64
+	synchronized  atomic.Bool
+}
 
 func (c clocks) set(m *member, offset time.Duration) { c[m.cfg.Name].offset.Store(int64(offset)) }
 
@@ -22,6 +26,7 @@ func (c clocks) attach(cfg *Config) {
 	cfg.Tuning.Consensus.Clocks = 100 * time.Millisecond
 	clock := new(wrongClock)
 	c[cfg.Name] = clock
+	cfg.synchronized = clock.synchronized.Load
 	cfg.clock = func() time.Time {
 		clock.reads.Add(1)
 		return time.Now().Round(0).Add(time.Duration(clock.offset.Load()))
@@ -164,6 +169,9 @@ func TestLargeStepOfMostClocksNeedsAnOperator(t *testing.T) {
 	lead, rest := leader(t, all)
 	c.awaitComparison(lead)
 	lead.wantStamp("ahead", 0)
+	for _, m := range all {
+		wait.For(t, patience, m.cfg.Name+" to judge tokens by the clocks", func() bool { return time.Until(m.Consensus.Clock.Latest()) > 364*day })
+	}
 	handOver(t, rest[0], all...)
 	lead, _ = leader(t, rest)
 	c.awaitComparison(lead)
@@ -195,8 +203,7 @@ func settled(t *testing.T, all []*member) {
 	t.Helper()
 	for _, m := range all {
 		wait.For(t, patience, m.cfg.Name+" to trust the time", func() bool {
-			_, known := m.Consensus.Clock.Compare(false)
-			return known
+			return m.Consensus.Clock.Compare(&nodepb.ConfirmRequest{}).GetClockSettled()
 		})
 	}
 }
@@ -252,6 +259,31 @@ func TestASingleNodeUsesItsClock(t *testing.T) {
 	c.set(a, time.Hour)
 	c.awaitComparison(a)
 	a.wantStamp("ahead", time.Hour)
+}
+
+func TestASingleNodeNeedsAWitnessForALargeStep(t *testing.T) {
+	t.Parallel()
+	c := clocks{}
+	cfg := config(t, "a")
+	c.attach(&cfg)
+	bootstrap(t, cfg)
+	a := run(t, cfg).ready()
+	a.stop()
+	c.set(a, 365*day)
+	a = a.withItsClock().ready()
+	c.awaitComparison(a)
+	a.wantStamp("booted ahead", 0)
+	if held := a.Consensus.Clock.HeldStep(); held < 364*day {
+		t.Errorf("the clock is said to be %v ahead", held)
+	}
+
+	c.set(a, 45*day)
+	c["a"].synchronized.Store(true)
+	c.awaitComparison(a)
+	a.wantStamp("set by NTP", 45*day)
+	if held := a.Consensus.Clock.HeldStep(); held != 0 {
+		t.Errorf("after the step, the clock is said to be %v ahead", held)
+	}
 }
 
 // As after a power failure, one node is up long before there is a leader.

@@ -132,6 +132,7 @@ func (c *Cluster) openConsensus(dir *datadir.Dir) (err error) {
 		Gossip:        c.gossip,
 		Tuning:        c.tuning.Consensus,
 		LocalTime:     c.cfg.clock,
+		Synchronized:  c.cfg.synchronized,
 		Avoid:         c.isDrained,
 		BeforeLeading: awaitSearch,
 		OnFatal:       c.cfg.Fatal,
@@ -196,6 +197,9 @@ func (c *Cluster) configure(dir *datadir.Dir, m *datadir.Material, saved *datadi
 	}
 	if c.cfg.clock == nil {
 		c.cfg.clock = clock.Now
+	}
+	if c.cfg.synchronized == nil {
+		c.cfg.synchronized = clock.Synchronized
 	}
 	if c.tuning, err = c.cfg.tuning(); err != nil {
 		return err

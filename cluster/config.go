@@ -73,8 +73,9 @@ type Config struct {
 
 	// dial replaces the network in tests.
 	dial func(addr string, limit time.Duration) (net.Conn, error)
-	// clock replaces this node's clock in tests.
-	clock func() time.Time
+	// clock replaces this node's clock in tests, and synchronized the kernel's opinion of it.
+	clock        func() time.Time
+	synchronized func() bool
 }
 
 // Tuning holds the timers and limits of a profile.

@@ -354,8 +354,7 @@ func (s nodeService) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*
 			return nil, errs.ToStatus(errs.New(errs.Unauthenticated, "not a member"))
 		}
 	}
-	local, settled := s.c.Consensus.Clock.Compare(req.GetClockSettled())
-	resp := &nodepb.ConfirmResponse{Time: local.UnixNano(), ClockSettled: settled}
+	resp := s.c.Consensus.Clock.Compare(req)
 	if req.GetGossipKey() {
 		resp.GossipKey = s.c.Membership.GossipKeys.Current()
 	}

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
+	"waypoint/cluster/gossip"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
@@ -63,7 +64,7 @@ func TestWhatWasAttachedBeforeARestartIsMarkedLost(t *testing.T) {
 	}
 }
 
-func TestServerThatIsGoneForLongIsRemoved(t *testing.T) {
+func TestServerThatIsGoneForLongIsRemovedOnlyForASuccessor(t *testing.T) {
 	t.Parallel()
 	all := three(t)
 	a, b, c := all[0], all[1], all[2]
@@ -74,8 +75,19 @@ func TestServerThatIsGoneForLongIsRemoved(t *testing.T) {
 	voters(t, []*member{a, b, c}, 3)
 	handOver(t, a, b, c)
 	c.crash()
+	goneAt := time.Now()
+	wait.For(t, patience, "c to be gone for long", func() bool {
+		if a.gossip.State(c.Self.GetId()) == gossip.Alive {
+			goneAt = time.Now()
+		}
+		return time.Since(goneAt) > 7*time.Second
+	})
+	if members := a.Membership.Roster.Members(); len(members) != 3 {
+		t.Fatalf("without a successor, the members are %v", members)
+	}
+	a.join("d")
 	wait.For(t, patience, "c to be removed", func() bool {
-		return len(a.Membership.Roster.Members()) == 2 && len(a.Consensus.Replica.Servers()) == 2
+		return a.cfg.Store.Read().Node(c.Self.GetId()) == nil && len(a.Consensus.Replica.Servers()) == 3
 	})
 	a.apply("after")
 	c.again().endsRemoved()

@@ -21,9 +21,11 @@ import (
 func notifyAddCommand() *cli.Command {
 	f := cli.NewFlags()
 	request := &notifypb.AddTargetRequest{}
-	var to string
+	var to, heartbeat string
 	var events []string
 	f.String(&to, "to", "", complete.PredictAnything, "the `URL`, or @FILE with it; @- is standard input")
+	f.String(&heartbeat, "heartbeat", "", complete.PredictAnything,
+		"instead of -to, the `URL` of a monitor that expects regular requests, or @FILE with it")
 	f.String(&request.Name, "name", "", complete.PredictAnything,
 		"a `name` for the target; default: that of its service")
 	f.String(&request.Project, "project", "", cli.CompleteProjects(f),
@@ -33,22 +35,30 @@ func notifyAddCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Send notifications to a chat, by email or to a webhook",
-		Args:     "-to=URL",
+		Args:     "-to=URL | -heartbeat=URL",
 		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail
 server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored
 encrypted and never shown again.
 
+A heartbeat is a ping URL of Healthchecks.io, or a push URL of Uptime Kuma. The cluster requests it every minute while
+its sites and backups are well. So that monitor also tells you when all machines are off.
+
 Developers add targets for their projects, with TLS and on the public internet. Admins add any.`,
 		Examples: `waypoint notify add -to=@slack-url.txt
+			waypoint notify add -heartbeat=https://hc-ping.com/UUID
 			waypoint notify add -to=ntfy+https://ntfy.example.com/shop -project=shop -event=deployment,app
 			waypoint notify add -to='smtp://USER:PASSWORD@mail.example.com?from=waypoint@example.com&to=ops@example.com'`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
-			if len(args) > 0 || to == "" { // The message does not repeat an argument, which may be the secret URL.
-				return cli.Usagef("give the URL with -to, and no arguments")
+			if len(args) > 0 || (to == "") == (heartbeat == "") { // The message does not repeat an argument, which may be the secret URL.
+				return cli.Usagef("give the URL with -to or with -heartbeat, and no arguments")
 			}
-			if request.Url, err = cli.ReadTrimmed(env, to); err != nil {
+			request.Url, err = cli.ReadTrimmed(env, cmp.Or(to, heartbeat))
+			if err != nil {
 				return err
+			}
+			if heartbeat != "" {
+				request.Url = notifypb.ServiceHeartbeat + "+" + request.GetUrl()
 			}
 			request.Events = cli.SplitList(strings.Join(events, ","))
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
@@ -115,7 +125,11 @@ func showTargets(w io.Writer, env *cli.Env, targets []*notifypb.Target) error {
 			mark = "!"
 			warnings = append(warnings, targetName(t)+": "+problem)
 		}
-		table.Row(mark, targetName(t), t.GetService(), t.GetHost(), cmp.Or(strings.Join(t.GetEvents(), ","), "all"),
+		events := cmp.Or(strings.Join(t.GetEvents(), ","), "all")
+		if t.IsHeartbeat() {
+			events = "none"
+		}
+		table.Row(mark, targetName(t), t.GetService(), t.GetHost(), events,
 			output.Ago(env.Now(), status.GetDeliveredAt()), t.GetActor().Text())
 	}
 	if err := output.TableOrHint(table, `No targets. Add one with "waypoint notify add -to=URL".`)(w); err != nil {

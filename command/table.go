@@ -65,6 +65,7 @@ func startCommands() cli.Table {
 		{Name: "machine upgrade", New: machine.UpgradeCommand},
 		{Name: "machine replace", New: withJobs(machine.ReplaceCommand)},
 		{Name: "machine remove", New: withJobs(machine.RemoveCommand)},
+		{Name: "machine uninstall", New: machine.UninstallCommand},
 		{Name: "machine recover", New: withJobs(machine.RecoverCommand)},
 		{Name: "machine agent", New: daemon.MachineAgentCommand},
 		{Name: "machine probe", New: machine.ProbeCommand, Hidden: true},

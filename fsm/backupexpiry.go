@@ -27,6 +27,7 @@ func thinningOf(o *op, project, workspace string) backup.Thinning {
 		Named:          o.Bucket().GetManifestCheckpoints(),
 		Keep:           o.CheckpointRetention(project, workspace),
 		BeforeVersion7: !o.active(nodeVersion7),
+		BeforeVersion8: !o.active(nodeVersion8),
 	}
 }
 

@@ -134,7 +134,7 @@ func TestAShortKeepExpiresOnlyItsOwnPartAndNotBelowTheMinimum(t *testing.T) {
 	}
 }
 
-func TestAfterALongGapADatabaseKeepsWhatTheNewestTenNeed(t *testing.T) {
+func TestAfterALongGapADatabaseKeepsWhatTheEarlierBackupsNeed(t *testing.T) {
 	a := newArchivist(withoutTwin{t}, true)
 	a.addBackedUp("db", "db", oneDay)
 	for i := range 12 {
@@ -143,8 +143,8 @@ func TestAfterALongGapADatabaseKeepsWhatTheNewestTenNeed(t *testing.T) {
 	a.save(2*backup.Keep, "new0", 1)
 	a.save(time.Hour, "new1", 1)
 	left := a.store.Read().OwnCheckpoints("shop", "default")
-	if len(left) != 10 || slices.ContainsFunc(left, (*checkpointpb.Checkpoint).GetPartial) {
-		t.Fatalf("these backups are left: %v", left)
+	if len(left) != 14 || slices.ContainsFunc(left, (*checkpointpb.Checkpoint).GetPartial) {
+		t.Fatalf("the gap has erased backups, and these are left: %v", left)
 	}
 	if age := a.now.Sub(left[0].GetTakenAt().AsTime()); a.retention("db") <= age {
 		t.Errorf("the database keeps its backups for %s, and the oldest backup is %s old", a.retention("db"), age)

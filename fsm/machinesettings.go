@@ -29,6 +29,7 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 	}
 	if change != nil && change.PatchWindow != nil && o.active(nodeVersion6) {
 		row.PatchWindow = change.GetPatchWindow()
+		row.PatchingDeclined = change.GetPatchWindow() == "" && o.active(nodeVersion8)
 	}
 	row.Servers = cmp.Or(change.GetServers(), old.GetServers())
 	row.VolumeCopies = cmp.Or(change.GetVolumeCopies(), old.GetVolumeCopies())

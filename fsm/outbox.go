@@ -122,6 +122,10 @@ func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 	}
 	row := proto.CloneOf(o.NotifyTarget(c.GetId()))
 	box, status := row.GetOutbox(), row.GetStatus()
+	if row.IsHeartbeat() && c.GetMessageId() == "" {
+		recordHeartbeat(o, row, c.GetError())
+		return done(c.GetId()), nil
+	}
 	if !box.GetInFlight() || box.GetMessage().GetId() != c.GetMessageId() {
 		return unchanged(), nil
 	}
@@ -152,4 +156,19 @@ func notifyReport(o *op, c *commandpb.NotifyReport) (*commandpb.Result, error) {
 	}
 	state.Put(o.WriteTx, row)
 	return done(c.GetId()), nil
+}
+
+// recordHeartbeat notes the result of a heartbeat. It changes row.
+func recordHeartbeat(o *op, row *notifypb.Target, failure string) {
+	old := row.GetStatus()
+	row.Status = &notifypb.Status{DeliveredAt: o.now}
+	if failure != "" {
+		row.Status = &notifypb.Status{
+			DeliveredAt:  old.GetDeliveredAt(),
+			Error:        failure,
+			Failures:     old.GetFailures() + 1,
+			FailingSince: cmp.Or(old.GetFailingSince(), o.now),
+		}
+	}
+	state.Put(o.WriteTx, row)
 }

@@ -91,6 +91,8 @@ func (e *engine) Join(_ context.Context, _ string, managers []string, token stri
 
 func (e *engine) Stranded(context.Context) ([]swarm.Stranded, error) { return nil, nil }
 
+func (e *engine) LengthenCertificates(context.Context) error { return nil }
+
 func (e *engine) Label(context.Context, plugin.Labels) error { return nil }
 
 func (e *engine) Pin(context.Context, swarm.Stranded, string) error { return nil }

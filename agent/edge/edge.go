@@ -58,7 +58,9 @@ type Config struct {
 	Port      string         // the port in URLs, as clients see it
 	Proxies   []netip.Prefix // the proxies that are trusted to name their clients
 	Now       func() time.Time
-	Logger    hclog.Logger
+	// HeldStep returns how far the servers' clocks are ahead of Now while they are in doubt. Optional.
+	HeldStep func() time.Duration
+	Logger   hclog.Logger
 
 	// Webhooks answers requests below WebhookPath, whatever their host. If it is nil, apps get these requests.
 	Webhooks http.Handler

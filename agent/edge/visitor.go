@@ -59,7 +59,11 @@ func (v *visitor) timeLeft(tx *state.Tx) time.Duration {
 	case token.GetExpiresAt() == nil:
 		return cookieLifetime
 	}
-	return token.GetExpiresAt().AsTime().Sub(v.cfg.Now())
+	left := token.GetExpiresAt().AsTime().Sub(v.cfg.Now())
+	if v.cfg.HeldStep != nil {
+		left -= v.cfg.HeldStep()
+	}
+	return left
 }
 
 // watch returns a context that ends with the visitor's token, so that no WebSocket or stream outlives the token.

@@ -1302,9 +1302,11 @@ type Settings struct {
 	// port_ranges are the ports that apps may publish. They are sorted, and neither overlap nor touch.
 	PortRanges []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
 	// patch_window is when the leader begins to patch the machines each week, such as "sun 03:00 UTC". It may be empty.
-	PatchWindow   string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3" json:"patch_window,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PatchWindow string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3" json:"patch_window,omitempty"`
+	// patching_declined is true if an admin has turned the window off. Since node version 8.
+	PatchingDeclined bool `protobuf:"varint,831,opt,name=patching_declined,json=patchingDeclined,proto3" json:"patching_declined,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -1398,6 +1400,13 @@ func (x *Settings) GetPatchWindow() string {
 		return x.PatchWindow
 	}
 	return ""
+}
+
+func (x *Settings) GetPatchingDeclined() bool {
+	if x != nil {
+		return x.PatchingDeclined
+	}
+	return false
 }
 
 // Labels are what an admin says about a machine, for the placement of apps.
@@ -3512,7 +3521,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\xe1\x02\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\x8f\x03\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3524,7 +3533,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x125\n" +
 	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
 	"portRanges\x12\"\n" +
-	"\fpatch_window\x18\xbe\x06 \x01(\tR\vpatchWindow\"\x9b\x01\n" +
+	"\fpatch_window\x18\xbe\x06 \x01(\tR\vpatchWindow\x12,\n" +
+	"\x11patching_declined\x18\xbf\x06 \x01(\bR\x10patchingDeclined\"\x9b\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
 	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +

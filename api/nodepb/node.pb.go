@@ -220,9 +220,12 @@ func (x *ReadIndexResponse) GetIndex() uint64 {
 }
 
 type ConfirmRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClockSettled  bool                   `protobuf:"varint,1,opt,name=clock_settled,json=clockSettled,proto3" json:"clock_settled,omitempty"` // the cluster's time has agreed with some node's clock since all nodes were stopped
-	GossipKey     bool                   `protobuf:"varint,2,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`          // the caller reaches no leader, and may have missed that the gossip key was replaced
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	ClockSettled bool                   `protobuf:"varint,1,opt,name=clock_settled,json=clockSettled,proto3" json:"clock_settled,omitempty"` // the cluster's time has agreed with some node's clock since all nodes were stopped
+	GossipKey    bool                   `protobuf:"varint,2,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`          // the caller reaches no leader, and may have missed that the gossip key was replaced
+	// clocks_ahead is how far the clocks are ahead while the cluster's time does not follow them, in nanoseconds. Only the
+	// leader's comparison of the clocks sets it. Since release 0.6.
+	ClocksAhead   *int64 `protobuf:"varint,3,opt,name=clocks_ahead,json=clocksAhead,proto3,oneof" json:"clocks_ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,13 +274,21 @@ func (x *ConfirmRequest) GetGossipKey() bool {
 	return false
 }
 
+func (x *ConfirmRequest) GetClocksAhead() int64 {
+	if x != nil && x.ClocksAhead != nil {
+		return *x.ClocksAhead
+	}
+	return 0
+}
+
 type ConfirmResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`                                     // of the answering node's clock, unix nanoseconds
-	ClockSettled  bool                   `protobuf:"varint,2,opt,name=clock_settled,json=clockSettled,proto3" json:"clock_settled,omitempty"` // as in the request
-	GossipKey     []byte                 `protobuf:"bytes,3,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`           // if it was requested, and this node certainly has the current one
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Time              int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`                                                    // of the answering node's clock, unix nanoseconds
+	ClockSettled      bool                   `protobuf:"varint,2,opt,name=clock_settled,json=clockSettled,proto3" json:"clock_settled,omitempty"`                // as in the request
+	GossipKey         []byte                 `protobuf:"bytes,3,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`                          // if it was requested, and this node certainly has the current one
+	ClockSynchronized bool                   `protobuf:"varint,4,opt,name=clock_synchronized,json=clockSynchronized,proto3" json:"clock_synchronized,omitempty"` // the kernel says that NTP has set this clock; since release 0.6
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ConfirmResponse) Reset() {
@@ -329,6 +340,13 @@ func (x *ConfirmResponse) GetGossipKey() []byte {
 		return x.GossipKey
 	}
 	return nil
+}
+
+func (x *ConfirmResponse) GetClockSynchronized() bool {
+	if x != nil {
+		return x.ClockSynchronized
+	}
+	return false
 }
 
 // RemoveNodeRequest forwards a user's request, with the user's token and request id.
@@ -1038,8 +1056,12 @@ type Vitals struct {
 	Certificates   map[string]*Validity   `protobuf:"bytes,3,rep,name=certificates,proto3" json:"certificates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // "node", "ca", and "https" if that is another one
 	Sites          []*SiteRequests        `protobuf:"bytes,4,rep,name=sites,proto3" json:"sites,omitempty"`                                                                                         // the apps that have lately had requests; since release 0.4
 	SilentMachines []string               `protobuf:"bytes,5,rep,name=silent_machines,json=silentMachines,proto3" json:"silent_machines,omitempty"`                                                 // whose services are not connected to this node; since release 0.4
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// clock_offset is how far this machine's clock is ahead of the cluster's time, and clocks_ahead is as in ConfirmRequest.
+	// Both are in nanoseconds. Since release 0.6.
+	ClockOffset   int64 `protobuf:"varint,6,opt,name=clock_offset,json=clockOffset,proto3" json:"clock_offset,omitempty"`
+	ClocksAhead   int64 `protobuf:"varint,7,opt,name=clocks_ahead,json=clocksAhead,proto3" json:"clocks_ahead,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Vitals) Reset() {
@@ -1105,6 +1127,20 @@ func (x *Vitals) GetSilentMachines() []string {
 		return x.SilentMachines
 	}
 	return nil
+}
+
+func (x *Vitals) GetClockOffset() int64 {
+	if x != nil {
+		return x.ClockOffset
+	}
+	return 0
+}
+
+func (x *Vitals) GetClocksAhead() int64 {
+	if x != nil {
+		return x.ClocksAhead
+	}
+	return 0
 }
 
 // SiteRequests says what has become of the requests for an app that a node has taken in the last minutes.
@@ -2440,16 +2476,19 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\"?\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"T\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x8d\x01\n" +
 	"\x0eConfirmRequest\x12#\n" +
 	"\rclock_settled\x18\x01 \x01(\bR\fclockSettled\x12\x1d\n" +
 	"\n" +
-	"gossip_key\x18\x02 \x01(\bR\tgossipKey\"i\n" +
+	"gossip_key\x18\x02 \x01(\bR\tgossipKey\x12&\n" +
+	"\fclocks_ahead\x18\x03 \x01(\x03H\x00R\vclocksAhead\x88\x01\x01B\x0f\n" +
+	"\r_clocks_ahead\"\x98\x01\n" +
 	"\x0fConfirmResponse\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12#\n" +
 	"\rclock_settled\x18\x02 \x01(\bR\fclockSettled\x12\x1d\n" +
 	"\n" +
-	"gossip_key\x18\x03 \x01(\fR\tgossipKey\"\x9e\x01\n" +
+	"gossip_key\x18\x03 \x01(\fR\tgossipKey\x12-\n" +
+	"\x12clock_synchronized\x18\x04 \x01(\bR\x11clockSynchronized\"\x9e\x01\n" +
 	"\x11RemoveNodeRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x1d\n" +
@@ -2501,13 +2540,15 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\fdns_provider\x18\xcd\x03 \x01(\v2 .waypoint.node.DNSProviderStatusR\vdnsProvider\"L\n" +
 	"\x11DNSProviderStatus\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12!\n" +
-	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xea\x02\n" +
+	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xb0\x03\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
 	"\fcertificates\x18\x03 \x03(\v2'.waypoint.node.Vitals.CertificatesEntryR\fcertificates\x121\n" +
 	"\x05sites\x18\x04 \x03(\v2\x1b.waypoint.node.SiteRequestsR\x05sites\x12'\n" +
-	"\x0fsilent_machines\x18\x05 \x03(\tR\x0esilentMachines\x1aX\n" +
+	"\x0fsilent_machines\x18\x05 \x03(\tR\x0esilentMachines\x12!\n" +
+	"\fclock_offset\x18\x06 \x01(\x03R\vclockOffset\x12!\n" +
+	"\fclocks_ahead\x18\a \x01(\x03R\vclocksAhead\x1aX\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\"b\n" +
@@ -2796,6 +2837,7 @@ func file_api_nodepb_node_proto_init() {
 	if File_api_nodepb_node_proto != nil {
 		return
 	}
+	file_api_nodepb_node_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

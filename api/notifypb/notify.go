@@ -35,9 +35,18 @@ func Types() []string {
 	return append(ProjectTypes(), TypeMachine, TypeServer, TypeRunner, TypeQuorum, TypeExpiry, TypeDisk)
 }
 
+// ServiceHeartbeat is the service of a target that gets no events. The leader requests its URL while all is well.
+const ServiceHeartbeat = "heartbeat"
+
+// IsHeartbeat reports whether a target has that service.
+func (x *Target) IsHeartbeat() bool { return x.GetService() == ServiceHeartbeat }
+
+// IsForCluster reports whether a target hears of the cluster's own problems, or of its silence.
+func (x *Target) IsForCluster() bool { return x.GetProject() == "" && !x.GetDisabled() }
+
 // Wants reports whether a target gets an event.
 func (x *Target) Wants(e *Event) bool {
-	return !x.GetDisabled() && (x.GetProject() == "" || x.GetProject() == e.GetApp().GetProject()) &&
+	return !x.GetDisabled() && !x.IsHeartbeat() && (x.GetProject() == "" || x.GetProject() == e.GetApp().GetProject()) &&
 		(len(x.GetEvents()) == 0 || slices.Contains(x.GetEvents(), e.GetType()))
 }
 

@@ -176,7 +176,7 @@ type Target struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                            // unique among those of its project
 	Project       string                 `protobuf:"bytes,3,opt,name=project,proto3" json:"project,omitempty"`                      // empty: all projects, and the cluster itself
 	Events        []string               `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`                        // types of events; none: all
-	Service       string                 `protobuf:"bytes,5,opt,name=service,proto3" json:"service,omitempty"`                      // "slack", "discord", "teams", "ntfy", "email", "webhook"
+	Service       string                 `protobuf:"bytes,5,opt,name=service,proto3" json:"service,omitempty"`                      // "slack", "discord", "teams", "ntfy", "email", "webhook", "heartbeat"
 	Host          string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`                            // for display, without subdomains, which may be secret
 	SealedUrl     []byte                 `protobuf:"bytes,7,opt,name=sealed_url,json=sealedUrl,proto3" json:"sealed_url,omitempty"` // not in answers
 	Restricted    bool                   `protobuf:"varint,8,opt,name=restricted,proto3" json:"restricted,omitempty"`               // added by somebody who is no admin: it reaches only the public internet
@@ -556,14 +556,15 @@ type Event struct {
 	Type          string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"` // see Types
 	App           *apppb.Ref             `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`   // unset: it is about the cluster
 	Resolved      bool                   `protobuf:"varint,4,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	Title         string                 `protobuf:"bytes,5,opt,name=title,proto3" json:"title,omitempty"`       // what has happened
-	Detail        string                 `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`     // why
-	Impact        string                 `protobuf:"bytes,7,opt,name=impact,proto3" json:"impact,omitempty"`     // what still works
-	Next          string                 `protobuf:"bytes,8,opt,name=next,proto3" json:"next,omitempty"`         // the command to go on with
-	Since         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`       // when the problem began
-	At            *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=at,proto3" json:"at,omitempty"`            // when this has happened
-	Repeats       uint32                 `protobuf:"varint,11,opt,name=repeats,proto3" json:"repeats,omitempty"` // earlier events like it that it stands for
-	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`      // the key of the problem of which this one is a symptom; empty: none
+	Title         string                 `protobuf:"bytes,5,opt,name=title,proto3" json:"title,omitempty"`         // what has happened
+	Detail        string                 `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`       // why
+	Impact        string                 `protobuf:"bytes,7,opt,name=impact,proto3" json:"impact,omitempty"`       // what still works
+	Next          string                 `protobuf:"bytes,8,opt,name=next,proto3" json:"next,omitempty"`           // the command to go on with
+	Since         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`         // when the problem began
+	At            *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=at,proto3" json:"at,omitempty"`              // when this has happened
+	Repeats       uint32                 `protobuf:"varint,11,opt,name=repeats,proto3" json:"repeats,omitempty"`   // earlier events like it that it stands for
+	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`        // the key of the problem of which this one is a symptom; empty: none
+	Reminder      bool                   `protobuf:"varint,13,opt,name=reminder,proto3" json:"reminder,omitempty"` // targets were told of this problem a week ago or earlier
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -680,6 +681,13 @@ func (x *Event) GetCause() string {
 		return x.Cause
 	}
 	return ""
+}
+
+func (x *Event) GetReminder() bool {
+	if x != nil {
+		return x.Reminder
+	}
+	return false
 }
 
 // Alert is what targets were told last about a problem.
@@ -1563,7 +1571,7 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x06events\x18\x02 \x03(\v2\x16.waypoint.notify.EventR\x06events\x12\x18\n" +
-	"\adropped\x18\x03 \x01(\rR\adropped\"\xd6\x02\n" +
+	"\adropped\x18\x03 \x01(\rR\adropped\"\xf2\x02\n" +
 	"\x05Event\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12#\n" +
@@ -1577,7 +1585,8 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\x02at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
 	"\arepeats\x18\v \x01(\rR\arepeats\x12\x14\n" +
-	"\x05cause\x18\f \x01(\tR\x05cause\"g\n" +
+	"\x05cause\x18\f \x01(\tR\x05cause\x12\x1a\n" +
+	"\breminder\x18\r \x01(\bR\breminder\"g\n" +
 	"\x05Alert\x12,\n" +
 	"\x05event\x18\x01 \x01(\v2\x16.waypoint.notify.EventR\x05event\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x14\n" +

@@ -65,7 +65,11 @@ func (a *Authority) Run(ctx context.Context, ready <-chan struct{}) error {
 		return nil
 	}
 	clock := a.cfg.Consensus.Clock
-	now := func() (time.Time, bool) { return clock.Now(), clock.Synced() }
+	// Clients judge the certificate by their own clocks. If two times differ, it must last for the later one.
+	now := func() (time.Time, bool) {
+		offset := clock.Offset()
+		return clock.Now().Add(max(offset, 0)), clock.Synced() && offset.Abs() < time.Hour
+	}
 	return a.cfg.Certificate.run(ctx, a.cfg.Secrets.Store, now, a.cfg.Changed)
 }
 

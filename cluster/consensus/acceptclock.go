@@ -47,13 +47,12 @@ func (c *Clock) AcceptAsLeader(
 	resp := &clusterpb.AcceptClockResponse{
 		ClusterTime: timestamppb.New(now),
 		Clocks:      timestamppb.New(time.Unix(0, c.base+int64(c.at))),
-		Held:        c.held,
+		Held:        c.held > 0,
 	}
-	step := c.held && !req.GetCheck()
+	step := resp.GetHeld() && !req.GetCheck()
 	if step {
-		c.settled = false // advance holds back a large step only while settled is set.
+		c.witnessed = c.base
 		c.advance(c.elapsed(), unixNano(c.replica.store.Meta().Time), true)
-		c.settled = true
 	}
 	c.mu.Unlock()
 	if !step {

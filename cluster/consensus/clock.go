@@ -17,9 +17,8 @@ import (
 const (
 	// maxSkew is how far a node's clock may be off before the difference is logged.
 	maxSkew = 30 * time.Second
-	// maxStep is how far the cluster's time follows the clocks forward at once. A larger
-	// step is more likely a mistake, such as a time server with a wrong year, and cannot be
-	// taken back.
+	// maxStep is how far the cluster's time follows the clocks forward without a witness. A larger
+	// step may be a mistake, such as a boot with a wrong year, and cannot be taken back.
 	maxStep = 24 * time.Hour
 	// maxSilence is the longest time that the leader goes without a log entry, because the others learn the
 	// time from entries.
@@ -34,13 +33,14 @@ const (
 // single node's clock: it advances monotonically from the newest entry, and the
 // leader aligns it with the median of the voters' clocks. It steps forward at once
 // but never steps back or stops: when it is ahead it runs a little slower. If the clocks
-// are more than a day ahead, it goes on without them until an operator accepts the step;
-// see AcceptAsLeader. Times are unix nanoseconds here.
+// are more than a day ahead, it goes on without them until the step has a witness: see seekWitness
+// and AcceptAsLeader. Times are unix nanoseconds here.
 type Clock struct {
 	replica    *Replica
 	leadership *leadership
 	peers      Peers
 	local      func() time.Time
+	witnesses  witnesses
 	tuning     Tuning
 	logger     hclog.Logger
 	started    time.Duration // zero of the monotonic time
@@ -54,10 +54,11 @@ type Clock struct {
 	base      int64         // median of the voters' clocks at monotonic time 0, or 0 if it is unknown
 	// settled says that the cluster's time has agreed with some node's clock since all nodes were last stopped.
 	// Until then, a large step may just be the time for which the cluster was down.
-	settled bool
-	held    bool            // the cluster's time does not follow the clocks, because they are too far ahead
-	warned  bool            // the value of held that logSkew saw last
-	skewed  map[string]bool // nodes whose clocks are known to be off
+	settled   bool
+	witnessed int64           // the last value of base that a witness has confirmed
+	held      time.Duration   // how far the clocks are ahead if the cluster's time does not follow them; otherwise 0
+	warned    bool            // whether logSkew has last seen a step that is held
+	skewed    map[string]bool // nodes whose clocks are known to be off
 }
 
 func newClock(r *Replica, l *leadership, cfg *Config) *Clock {
@@ -66,6 +67,7 @@ func newClock(r *Replica, l *leadership, cfg *Config) *Clock {
 		leadership: l,
 		peers:      cfg.Peers,
 		local:      cfg.LocalTime,
+		witnesses:  witnesses{synchronized: cfg.Synchronized},
 		tuning:     cfg.Tuning,
 		logger:     cfg.Logger,
 		started:    sinceBoot(),
@@ -89,25 +91,39 @@ func (c *Clock) Now() time.Time {
 	return now
 }
 
-// Compare returns the time of this node's clock, for the leader to compare. settled and known say
-// whether the leader and this node know that the cluster's time has agreed with some node's clock since
-// all nodes were last stopped. Nodes tell each other, so that the fact survives a rolling restart.
-func (c *Clock) Compare(settled bool) (local time.Time, known bool) {
-	if settled {
-		c.setSettled()
+// Latest is like Now, but returns the time of the clocks while the cluster's time does not follow them. Tokens expire by it.
+func (c *Clock) Latest() time.Time { return c.Now().Add(c.HeldStep()) }
+
+// Offset returns how far this node's clock is ahead of the cluster's time. It is 0 until the node has caught up.
+func (c *Clock) Offset() time.Duration {
+	if !c.Synced() {
+		return 0
 	}
-	return c.local(), c.isSettled()
+	return c.local().Sub(c.Now())
+}
+
+// Compare tells the leader about this node's clock. Both also say whether they know that the cluster's time has agreed
+// with some node's clock since all nodes were last stopped, so that this fact survives a rolling restart.
+func (c *Clock) Compare(req *nodepb.ConfirmRequest) *nodepb.ConfirmResponse {
+	c.mu.Lock()
+	c.settled = c.settled || req.GetClockSettled()
+	if req.ClocksAhead != nil && c.base == 0 {
+		c.held = time.Duration(req.GetClocksAhead())
+	}
+	c.mu.Unlock()
+	return &nodepb.ConfirmResponse{
+		Time:              c.local().UnixNano(),
+		ClockSettled:      c.isSettled(),
+		ClockSynchronized: c.witnesses.synchronized(),
+	}
 }
 
 // HeldStep returns how far the clocks of most voters are ahead of the cluster's time, if the cluster's
-// time does not follow them. Otherwise it returns 0, as it always does on a follower.
+// time does not follow them. Otherwise it returns 0. A follower learns it from the leader.
 func (c *Clock) HeldStep() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.held {
-		return 0
-	}
-	return time.Duration(c.base + int64(c.at) - c.value)
+	return c.held
 }
 
 // Synced reports whether this node's state has been current since it started. From
@@ -144,14 +160,18 @@ func (c *Clock) advance(at time.Duration, lastEntry int64, leads bool) {
 	next := c.value + passed
 	if lastEntry != c.lastEntry {
 		c.lastEntry = lastEntry
+		if time.Duration(lastEntry-next) > maxStep {
+			c.held = 0 // The leader has taken the step.
+		}
 		if lastEntry > next || !leads {
 			next = lastEntry
 		}
 	}
 	if leads && c.base != 0 {
 		median := c.base + int64(at)
-		c.held = c.settled && time.Duration(median-next) > maxStep
-		if !c.held {
+		c.held = time.Duration(median - next)
+		if c.held <= maxStep || agree(c.base, c.witnessed) {
+			c.held = 0
 			// A time that is behind the median steps forward to it. A time that is ahead runs
 			// slower, but does not fall behind the newest entry.
 			slowed := max(lastEntry, c.value+passed-passed/slowdown)
@@ -180,6 +200,7 @@ func (c *Clock) runAsLeader(ctx context.Context, term *LeaderTerm) error {
 	defer tick.Stop()
 	for {
 		readings := c.compare(ctx, true)
+		c.seekWitness(ctx, readings)
 		now := c.Now()
 		c.logSkew(readings)
 		if now.Sub(c.replica.store.Meta().Time) > maxSilence {
@@ -208,18 +229,17 @@ func (c *Clock) startTerm(ctx context.Context) {
 	}
 	for timeout := c.tuning.Confirm / 16; timeout <= c.tuning.Confirm && ctx.Err() == nil; timeout *= 2 {
 		limited, cancel := context.WithTimeout(ctx, timeout)
-		known := c.compare(limited, false) != nil
-		if !known {
+		readings := c.compare(limited, false)
+		if readings == nil {
 			<-limited.Done()
 		}
 		cancel()
-		if known {
+		if readings != nil {
+			c.seekWitness(ctx, readings)
 			return
 		}
 	}
-	if c.local().Sub(c.read(false)) <= maxStep {
-		c.setBase(c.localBase())
-	}
+	c.setBase(c.localBase())
 }
 
 // localBase returns the time of this node's clock at monotonic time 0.
@@ -229,9 +249,6 @@ func (c *Clock) setBase(base int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.base = base
-	if base == 0 {
-		c.held = false
-	}
 }
 
 func (c *Clock) setSettled() {
@@ -248,8 +265,9 @@ func (c *Clock) isSettled() bool {
 
 // reading is the time of a node's clock at this node's monotonic time 0.
 type reading struct {
-	id   string
-	base int64
+	id           string
+	base         int64 // 0 if the node has not answered
+	synchronized bool
 }
 
 // compare asks the voters for their clocks, all of them or until a majority has
@@ -261,10 +279,10 @@ func (c *Clock) compare(ctx context.Context, all bool) []reading {
 	ctx, cancel := context.WithTimeout(ctx, c.tuning.Confirm)
 	defer cancel()
 	need, others := c.replica.otherVoters()
-	readings := []reading{{c.replica.id, c.localBase()}}
+	readings := []reading{{c.replica.id, c.localBase(), c.witnesses.synchronized()}}
 	answers := make(chan reading, len(others))
 	for _, id := range others {
-		asking.Go(func() { answers <- reading{id, c.ask(ctx, id)} })
+		asking.Go(func() { answers <- c.ask(ctx, id) })
 	}
 	for pending := len(others); pending > 0; pending-- {
 		if !all && len(readings)-1 >= need {
@@ -288,24 +306,24 @@ func median(readings []reading) int64 {
 	return sorted[(len(sorted)-1)/2].base
 }
 
-// ask returns the time of the node's clock at monotonic time 0, or 0 if the node
-// does not answer.
-func (c *Clock) ask(ctx context.Context, id string) int64 {
+func (c *Clock) ask(ctx context.Context, id string) reading {
 	conn, err := c.peers.Peer(id)
 	if err != nil {
-		return 0
+		return reading{id: id}
 	}
+	ahead := int64(c.HeldStep())
+	request := &nodepb.ConfirmRequest{ClockSettled: c.isSettled(), ClocksAhead: &ahead}
 	sent := c.elapsed()
-	resp, err := nodepb.NewNodeServiceClient(conn).Confirm(ctx, &nodepb.ConfirmRequest{ClockSettled: c.isSettled()})
+	resp, err := nodepb.NewNodeServiceClient(conn).Confirm(ctx, request)
 	if err != nil || resp.GetTime() == 0 {
-		return 0
+		return reading{id: id}
 	}
 	if resp.GetClockSettled() {
 		c.setSettled()
 	}
 	// The node is assumed to have read its clock halfway through the call.
 	readAt := sent + (c.elapsed()-sent)/2
-	return resp.GetTime() - int64(readAt)
+	return reading{id, resp.GetTime() - int64(readAt), resp.GetClockSynchronized()}
 }
 
 // logSkew warns of each node whose clock has become wrong, and of a step that an operator must accept.
@@ -314,12 +332,13 @@ func (c *Clock) logSkew(readings []reading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	trusted := c.base // the time that the clocks are compared with, at monotonic time 0
-	if c.held {
+	isHeld := c.held > 0
+	if isHeld {
 		trusted = c.value - int64(c.at)
 	}
-	if c.held != c.warned {
-		c.warned = c.held
-		if c.held {
+	if isHeld != c.warned {
+		c.warned = isHeld
+		if isHeld {
 			c.logger.Warn("the clocks of most nodes are far ahead of the cluster's time, which does not follow them: "+
 				"set them, or if they are right, run \"waypoint operator clock accept\"",
 				"by", time.Duration(c.base-trusted).Round(time.Second))

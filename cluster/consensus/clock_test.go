@@ -45,30 +45,49 @@ func TestTimeContinuesFromTheNewestEntry(t *testing.T) {
 	}
 }
 
-func TestLargeStepIsHeldOnceTheTimeHasAgreedWithAClock(t *testing.T) {
+func TestALargeStepIsHeldUntilItHasAWitness(t *testing.T) {
 	t.Parallel()
 	const year = 365 * 24 * time.Hour
 	s := &manualClock{Clock: &Clock{}, entry: int64(year), leads: true}
 	for _, step := range []struct {
-		what   string
-		clocks time.Duration
-		to     time.Duration
-		value  time.Duration
-		held   bool
+		what              string
+		clocks, witnessed time.Duration
+		to, value         time.Duration
+		held              bool
 	}{
-		{"after a start of all nodes, with clocks that are not set yet", time.Hour, time.Second, year, false},
-		{"the clocks are set, after a long time", 2 * year, 2 * time.Second, 2*year + 2*time.Second, false},
-		{"a wrong time server", 3 * year, 3 * time.Second, 2*year + 3*time.Second, true},
-		{"it is still wrong", 3 * year, 13 * time.Second, 2*year + 13*time.Second, true},
-		{"it is right again", 2 * year, 14 * time.Second, 2*year + 14*time.Second, false},
-		{"a small step", 2*year + maxStep, 15 * time.Second, 2*year + maxStep + 15*time.Second, false},
+		{"a boot with clocks that are not set yet", time.Hour, 0, time.Second, year, false},
+		{"the clocks are set, after a long time", 2 * year, 0, 2 * time.Second, year + time.Second, true},
+		{"they are confirmed", 2 * year, 2 * year, 3 * time.Second, 2*year + 3*time.Second, false},
+		{"a wrong time server", 3 * year, 2 * year, 13 * time.Second, 2*year + 13*time.Second, true},
+		{"it is right again", 2 * year, 2 * year, 14 * time.Second, 2*year + 14*time.Second, false},
+		{"a small step", 2*year + maxStep, 2 * year, 15 * time.Second, 2*year + maxStep + 15*time.Second, false},
 	} {
 		s.setBase(int64(step.clocks))
-		if got := s.advanceTo(step.to); got != step.value || s.held != step.held {
-			t.Errorf("%s: %v, held %v; want %v, %v", step.what, got, s.held, step.value, step.held)
+		s.witnessed = int64(step.witnessed)
+		if got := s.advanceTo(step.to); got != step.value || (s.held > 0) != step.held {
+			t.Errorf("%s: %v, held by %v; want %v, %v", step.what, got, s.held, step.value, step.held)
 		}
-		if step.value > 2*year {
-			s.setSettled()
+	}
+}
+
+func TestWhichClocksConfirmEachOther(t *testing.T) {
+	t.Parallel()
+	const right, wrong = int64(time.Hour), int64(100 * time.Hour)
+	for name, c := range map[string]struct {
+		readings     []reading
+		voters       int
+		hasRun, want bool
+	}{
+		"an only server":              {[]reading{{base: right}}, 1, false, false},
+		"an only server with NTP":     {[]reading{{base: right, synchronized: true}}, 1, true, true},
+		"two servers":                 {[]reading{{base: right}, {base: right}}, 2, false, false},
+		"two of three":                {[]reading{{base: right}, {base: right + 1}}, 3, false, true},
+		"two of three that differ":    {[]reading{{base: right}, {base: wrong}}, 3, false, false},
+		"three that jump as they run": {[]reading{{base: wrong}, {base: wrong}, {base: wrong}}, 3, true, false},
+		"NTP on the one that differs": {[]reading{{base: right, synchronized: true}, {base: wrong}, {base: wrong}}, 3, true, false},
+	} {
+		if got := confirm(c.readings, c.voters, c.hasRun); got != c.want {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -58,6 +58,8 @@ type Config struct {
 	BeforeLeading func(ctx context.Context)
 	// LocalTime is this node's clock.
 	LocalTime func() time.Time
+	// Synchronized reports whether NTP has set that clock.
+	Synchronized func() bool
 	// OnFatal is called with an error after which the process must exit. It must
 	// not block. Optional.
 	OnFatal func(error)

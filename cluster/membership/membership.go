@@ -44,7 +44,7 @@ type Tuning struct {
 	Promote   time.Duration // how long a new node must be healthy before it gets a vote
 	LostGrace time.Duration // how long a node must be dead before its instances and runners are marked lost
 	NoLeader  time.Duration // how long a node goes without a leader before it asks whether it was removed
-	DeadAfter time.Duration // how long a server must be gone before it is removed
+	DeadAfter time.Duration // how long a server must be gone before it is removed in favor of a successor
 }
 
 // Changes wakes the leader task when gossip or the list of members has changed. It

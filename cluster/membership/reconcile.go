@@ -3,12 +3,14 @@ package membership
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/cluster/consensus"
@@ -270,7 +272,7 @@ func (r *reconciler) raiseVersion(
 }
 
 // removeDead removes one server from Raft that is no longer a member. If there is none, it removes
-// one server that has been gone for very long, together with its row.
+// one server that has been gone for very long and whose place others have taken, together with its row.
 func (r *reconciler) removeDead(
 	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, now time.Time,
 ) error {
@@ -284,10 +286,13 @@ func (r *reconciler) removeDead(
 	}
 	for id, since := range r.goneSince {
 		s, configured := servers[id]
-		if now.Sub(since) < r.cfg.Tuning.DeadAfter || configured && !quorumWithout(s, servers, reachable) {
+		if now.Sub(since) < r.cfg.Tuning.DeadAfter || !r.isReplaced(members[id], since, now) {
 			continue
 		}
-		r.cfg.Logger.Warn("removing a node that has been gone for long", "node", id, "since", since)
+		if configured && !quorumWithout(s, servers, reachable) {
+			continue
+		}
+		r.cfg.Logger.Warn("removing a node that has been gone for long, because another one has taken its place", "node", id, "since", since)
 		if configured {
 			if err := awaitChange("remove server "+id, r.replica.Raft.RemoveServer(s.ID, 0, changeLimit)); err != nil {
 				return err
@@ -303,6 +308,25 @@ func (r *reconciler) removeDead(
 		return nil
 	}
 	return nil
+}
+
+// isReplaced reports whether a node that is gone has a successor. Otherwise its removal gains nothing, and locks it out
+// when its machine comes back.
+func (r *reconciler) isReplaced(gone *clusterpb.Node, since, now time.Time) bool {
+	tx := r.cfg.Store.Read()
+	goneAt := r.cfg.Consensus.Clock.Now().Add(since.Sub(now))
+	var successors, missing int
+	for id, s := range r.servers() {
+		switch {
+		case !r.cfg.reachable(id, now):
+			missing++
+		case s.Suffrage == raft.Voter && tx.Node(id).GetJoinedAt().AsTime().After(goneAt):
+			successors++
+		}
+	}
+	// A machine has data that a new one lacks, and only "machine remove" or "machine replace" give that up.
+	hasMachine := slices.ContainsFunc(tx.Machines(), func(m *machinepb.Machine) bool { return m.GetServer() == gone.GetName() })
+	return gone != nil && !hasMachine && successors >= max(missing, 1)
 }
 
 // handleRemove answers one request to remove a node.

@@ -35,8 +35,8 @@ you have deployed them again. The command then prints how, and exits with code 3
 
 // initFlags are the flags that describe a new cluster.
 type initFlags struct {
-	domain, acme, acmeEmail, network string
-	servers                          uint
+	domain, acme, acmeEmail, network, patchWindow string
+	servers                                       uint
 }
 
 func newInitFlags(f *cli.Flags) *initFlags {
@@ -50,6 +50,8 @@ func newInitFlags(f *cli.Flags) *initFlags {
 	f.String(&given.network, "network", "", complete.PredictSet("mesh", "none"),
 		"`kind` of network for containers: mesh, or none if the machines have a private network; default: mesh")
 	f.Uint(&given.servers, "servers", 0, "`number` of servers: 1, 3 or 5; default: 3, or 5 with five machines or more")
+	f.String(&given.patchWindow, "patch-window", "", complete.PredictSet("off"),
+		"install the system's updates every week at this `time`, or off; default with three machines or more: \"sun 03:00\" (UTC)")
 	return given
 }
 
@@ -118,6 +120,7 @@ func InitCommand() *cli.Command {
 			reportErr := reportSetup(env, result, logins.name, entrance.link, asJSON)
 			backupErr := backups.apply(ctx, env, s, asJSON)
 			if !asJSON {
+				showNeglect(ctx, env.Stdout, s.Conn())
 				entrance.show(env.Stdout)
 			}
 			return cmp.Or(backupErr, reportErr)
@@ -140,6 +143,13 @@ func (f *initFlags) apply(wishes *setup.Wishes) error {
 		return cli.Usagef("-servers=%d: use 1, 3 or 5", f.servers)
 	}
 	wishes.Network, wishes.Servers, wishes.URLs = network, int(f.servers), &hostnamepb.Settings{}
+	if f.patchWindow != "" {
+		window, err := parsePatchWindow(f.patchWindow)
+		if err != nil {
+			return err
+		}
+		wishes.PatchWindow = &window
+	}
 	if f.domain != "" {
 		profile := idna.New(
 			idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))

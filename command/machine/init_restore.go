@@ -100,6 +100,7 @@ func (r *restoreFlags) run(
 	report.Link = entrance.link
 	err = report.print(env, result, asJSON)
 	if !asJSON {
+		showNeglect(ctx, env.Stdout, s.Conn())
 		entrance.show(env.Stdout)
 	}
 	return err

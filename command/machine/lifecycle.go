@@ -46,14 +46,9 @@ func (r *lifecycleRun) run(
 	fn func(context.Context, *procedure.Session) (*procedure.Result, error),
 ) error {
 	return r.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-		r.env = env
 		r.Conn = cc
 		r.addrs = r.conn.Dialed.Addrs
-		config := o.Config(env)
-		s := &procedure.Session{
-			Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now,
-			Dial: func(ctx context.Context, to string) (setup.Shell, error) { return ssh.Dial(ctx, config, to) },
-		}
+		s := r.newSession(env, o)
 		defer func() {
 			for _, closeOne := range r.closers {
 				closeOne()
@@ -66,6 +61,15 @@ func (r *lifecycleRun) run(
 		}
 		return r.finish(ctx, result)
 	})
+}
+
+func (r *lifecycleRun) newSession(env *cli.Env, o *SSHOptions) *procedure.Session {
+	r.env = env
+	config := o.Config(env)
+	return &procedure.Session{
+		Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now,
+		Dial: func(ctx context.Context, to string) (setup.Shell, error) { return ssh.Dial(ctx, config, to) },
+	}
 }
 
 func (r *lifecycleRun) DrainServer(ctx context.Context, name string, limit time.Duration, progress func(string)) error {

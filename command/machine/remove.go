@@ -27,7 +27,8 @@ func RemoveCommand(runJob JobRunner) *cli.Command {
 		Args:     "NAME",
 		Help: `It drains the machine, which hands over its volumes with copies, and moves its plain volumes through their
 backups. Then it removes the machine from the servers, the swarm and the private network, revokes its tokens, and
-stops its services. Databases get a member on another machine, if one is free. No data is deleted from the machine.
+stops its services. Databases get a member on another machine, if one is free. No data is deleted from the machine:
+"waypoint machine uninstall" takes Waypoint off it afterward.
 
 It refuses while the machine has the only copy of some data, or the other servers would have no quorum. A
 machine that is off can be removed too. To put another one in its place, use "waypoint machine replace".
@@ -106,7 +107,9 @@ recorded versions, without a build.
 Data that may lack writes goes on only after your answer on a terminal, or with -accept-loss. With -auto-approve alone,
 its sites stay down, and the exit code is 3. You can repeat the command while sites are down.
 
-It refuses while the cluster works, or another machine with a server responds. A recovery cannot be
+It also repairs a swarm whose certificates have expired while machines were off for weeks. That loses no data.
+
+Otherwise it refuses while the cluster works, or another machine with a server responds. A recovery cannot be
 undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add". If no server is left,
 use the recovery file instead: "waypoint machine init -restore=FILE".
 

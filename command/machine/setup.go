@@ -161,6 +161,11 @@ func (a *applyFlags) apply(ctx context.Context, env *cli.Env, s *setup.Setup, as
 	if err := askUser(ctx, env, approval, "Carry out this plan?"); err != nil {
 		return nil, err
 	}
+	if s.Plan.OffersPatching && !approval.Given {
+		if err := offerPatching(ctx, env, s.Plan); err != nil {
+			return nil, err
+		}
+	}
 	return s.Apply(ctx)
 }
 

@@ -12,11 +12,11 @@ import (
 	"waypoint/command/cli"
 )
 
-const clockAcceptHelp = `Cluster time follows the clocks of most servers, but not if they are more than a day
-ahead: that is more likely a mistake, and cluster time never goes backwards. The leader then logs a warning. Use
-this command if the clocks are right. If they are wrong, set them instead.
+const clockAcceptHelp = `Cluster time follows the clocks of most servers, and never goes backward. So if the clocks are more
+than a day ahead, it follows them only when NTP or the bucket confirms them, or when most of three or more servers agree
+after all were off. Otherwise "waypoint status" shows a problem.
 
-It is not needed after all servers were stopped.`
+Use this command if the clocks are right. If they are wrong, set them instead.`
 
 // ClockAcceptCommand returns the command "operator clock accept".
 func ClockAcceptCommand() *cli.Command {

@@ -40,8 +40,10 @@ type Config struct {
 	// Apply applies a command to the cluster's state.
 	Apply func(ctx context.Context, cmd *commandpb.Command) (*commandpb.Result, error)
 	// Exec runs a command in an instance that is attached to this node. An error means that the result is not known.
-	Exec   func(ctx context.Context, instanceID string, argv []string, limit time.Duration) (Result, error)
-	Now    func() time.Time // the cluster's time
+	Exec func(ctx context.Context, instanceID string, argv []string, limit time.Duration) (Result, error)
+	Now  func() time.Time // the cluster's time
+	// Ahead returns how far the members' clocks may be ahead of that time. Backups expire by those clocks.
+	Ahead  func() time.Duration
 	Logger hclog.Logger
 }
 
@@ -75,12 +77,14 @@ func Run(ctx context.Context, cfg Config) error {
 			_ = changes.Wait(ctx)
 			continue
 		}
+		ahead := cfg.Ahead().Truncate(time.Hour)
 		for _, db := range list {
-			checkArchive := now.Sub(m.checkedAt[db.GetId()]) >= archiveEvery
+			// The check also lets backups expire, and takes no retention.
+			checkArchive := now.Sub(m.checkedAt[db.GetId()]) >= archiveEvery && ahead < 24*time.Hour
 			draining := members.Draining(tx, db).GetName()
 			for _, w := range due(members.Status(tx, db, now), draining, now, checkArchive) {
 				if tx.Instance(w.instance).GetNodeId() == cfg.NodeID {
-					m.start(ctx, db, w.keeping(state.DatabaseRetention(tx, db, now)), now)
+					m.start(ctx, db, w.keeping(state.DatabaseRetention(tx, db, now)+ahead), now)
 				}
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"waypoint/api/hostnamepb"
+	"waypoint/internal/access"
 )
 
 func certificateTable() *table[*hostnamepb.Certificate] {
@@ -90,4 +91,21 @@ func (tx *Tx) ChallengeAnswers(kind hostnamepb.ChallengeType, name string) []str
 		}
 	}
 	return answers
+}
+
+// IsCertificateInUse reports whether visitors get a certificate at any host, or at the web UI.
+func (tx *Tx) IsCertificateInUse(c *hostnamepb.Certificate) bool {
+	tx = tx.For(access.Everything())
+	return tx.servesHost(c, tx.UIHost()) || tx.ServesHostname(c)
+}
+
+// ServesHostname reports whether visitors get a certificate at one of the hostnames that tx shows.
+func (tx *Tx) ServesHostname(c *hostnamepb.Certificate) bool {
+	return slices.ContainsFunc(tx.Hostnames(nil), func(h *hostnamepb.Hostname) bool { return tx.servesHost(c, tx.HostOf(h)) })
+}
+
+func (tx *Tx) servesHost(c *hostnamepb.Certificate, host string) bool {
+	_, parent, _ := strings.Cut(host, ".")
+	covers := slices.Contains(c.GetNames(), host) || slices.Contains(c.GetNames(), "*."+parent)
+	return covers && tx.CertificateFor(host).GetName() == c.GetName()
 }

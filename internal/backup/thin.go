@@ -24,13 +24,15 @@ const (
 )
 
 // Thinning decides which saved checkpoints of a workspace stay. Ages count from the newest one, so nothing expires
-// while backups fail.
+// while backups fail. Hours, days and weeks without a checkpoint do not count, so a gap erases no history either.
 type Thinning struct {
 	Saved []*checkpointpb.Checkpoint // oldest first
 	Named []string                   // the IDs that the newest manifest restores
 	Keep  time.Duration
 	// BeforeVersion7 selects the rules of release 0.4, in which only the age limit protects a checkpoint.
 	BeforeVersion7 bool
+	// BeforeVersion8 selects the rules of release 0.5, in which gaps count.
+	BeforeVersion8 bool
 }
 
 // Surplus returns the checkpoints that are to be deleted.
@@ -67,10 +69,12 @@ func (t Thinning) surplusBefore(saved []*checkpointpb.Checkpoint, end int) (surp
 	newest := saved[len(saved)-1]
 	hasNewer := map[string]bool{} // by the keys of partsOf
 	changes := 0
+	periods := periodCounter{}
 	for i, c := range slices.Backward(saved) {
 		if !isOfSameHistory(c, newest) {
 			break
 		}
+		periods.add(c)
 		isLastWithPart := false
 		for _, part := range partsOf(c) {
 			isLastWithPart = isLastWithPart || !hasNewer[part]
@@ -87,7 +91,9 @@ func (t Thinning) surplusBefore(saved []*checkpointpb.Checkpoint, end int) (surp
 		age := newest.GetTakenAt().AsTime().Sub(at)
 		isLastOfPeriod := saved[i+1].GetTakenAt().AsTime().Truncate(periodAt(age)).After(at)
 		isWayBack := c.GetPrecedesShrinking() || (precedesChange(c) && changes <= keepNewest)
-		if age > t.Keep || !(isLastOfPeriod || isRecent || isWayBack) {
+		staysByAge := age <= t.Keep && (isLastOfPeriod || isRecent || isWayBack)
+		staysByCount := periods.keeps(t.Keep) || (isWayBack && periods[week].isWithin(t.Keep, week))
+		if !staysByAge && (t.BeforeVersion8 || !staysByCount) {
 			surplus = append(surplus, c)
 		}
 	}
@@ -112,6 +118,7 @@ func precedesChange(c *checkpointpb.Checkpoint) bool {
 // with that repository never expire, nor does the named one.
 func (t Thinning) Expired(location string, keep time.Duration) (expired []*checkpointpb.Checkpoint) {
 	count := 0
+	periods := periodCounter{}
 	for _, c := range slices.Backward(t.Saved) {
 		newest := t.Saved[len(t.Saved)-1]
 		if !isOfSameHistory(c, newest) {
@@ -121,7 +128,9 @@ func (t Thinning) Expired(location string, keep time.Duration) (expired []*check
 			continue
 		}
 		isOld := newest.GetTakenAt().AsTime().Sub(c.GetTakenAt().AsTime()) > keep
-		if isOld && count >= keepNewest && !t.isNamed(c) {
+		periods.add(c)
+		staysByCount := !t.BeforeVersion8 && periods[day].isWithin(keep, day)
+		if isOld && !staysByCount && count >= keepNewest && !t.isNamed(c) {
 			expired = append(expired, c)
 		}
 		if c.IsWhole() {
@@ -129,6 +138,38 @@ func (t Thinning) Expired(location string, keep time.Duration) (expired []*check
 		}
 	}
 	return expired
+}
+
+// periodCounter counts the hours, days and weeks that have a checkpoint, from the newest one backward.
+type periodCounter map[time.Duration]periodCount
+
+// periodCount is about the checkpoint that was added last.
+type periodCount struct {
+	start    time.Time // of its period
+	count    int       // of the periods, with its own
+	isNewest bool      // in its period
+}
+
+func (p periodCounter) add(c *checkpointpb.Checkpoint) {
+	for _, length := range []time.Duration{time.Hour, day, week} {
+		next := periodCount{start: c.GetTakenAt().AsTime().Truncate(length), count: p[length].count}
+		if !next.start.Equal(p[length].start) {
+			next.count++
+			next.isNewest = true
+		}
+		p[length] = next
+	}
+}
+
+// isWithin reports whether so many periods of a length fit into a span.
+func (c periodCount) isWithin(span, length time.Duration) bool { return c.count <= int(span/length) }
+
+// keeps reports whether the checkpoint that was added last stands for one of the last hours, days or weeks.
+func (p periodCounter) keeps(keep time.Duration) bool {
+	standsFor := func(span, length time.Duration) bool {
+		return p[length].isNewest && p[length].isWithin(min(span, keep), length)
+	}
+	return standsFor(keepHourly, time.Hour) || standsFor(keepDaily, day) || standsFor(keep, week)
 }
 
 // periodAt returns the period of which one checkpoint of an age stays.

@@ -23,6 +23,7 @@ type history struct {
 	generation uint32
 	volume     int
 	partial    bool
+	isOld      bool // the servers have release 0.5
 }
 
 func (h *history) save(after, keep time.Duration) (added *checkpointpb.Checkpoint, deleted []*checkpointpb.Checkpoint) {
@@ -39,7 +40,7 @@ func (h *history) save(after, keep time.Duration) (added *checkpointpb.Checkpoin
 }
 
 func (h *history) thinning(keep time.Duration) backup.Thinning {
-	return backup.Thinning{Saved: h.saved, Named: []string{h.named.GetId()}, Keep: keep}
+	return backup.Thinning{Saved: h.saved, Named: []string{h.named.GetId()}, Keep: keep, BeforeVersion8: h.isOld}
 }
 
 func TestHourlyCheckpointsThinOutToDaysAndWeeks(t *testing.T) {
@@ -59,6 +60,30 @@ func TestHourlyCheckpointsThinOutToDaysAndWeeks(t *testing.T) {
 				t.Errorf("there is a gap of %s at the age of %s", gap, age(i+1))
 			}
 		}
+	}
+}
+
+func TestAGapErasesNoHistory(t *testing.T) {
+	const day = 24 * time.Hour
+	h := &history{now: time.Date(2026, 1, 7, 9, 41, 0, 0, time.UTC)}
+	for range 70 * 24 {
+		h.named, _ = h.save(time.Hour, backup.Keep)
+	}
+	before, oldest := len(h.saved), h.saved[2]
+	h.named, _ = h.save(365*day, backup.Keep)
+	h.named, _ = h.save(time.Hour, backup.Keep)
+	if len(h.saved) < before-5 || !slices.Contains(h.saved, oldest) {
+		t.Errorf("of %d checkpoints, %d are left after a year without any", before, len(h.saved))
+	}
+	expired := h.thinning(backup.Keep).Expired(oldest.Stores()[0].Location(), 14*day)
+	if len(expired) > 8 {
+		t.Errorf("a volume that is kept for two weeks loses %d backups", len(expired))
+	}
+	for range 70 {
+		h.named, _ = h.save(day, backup.Keep)
+	}
+	if age := h.now.Sub(h.saved[0].GetTakenAt().AsTime()); age > backup.Keep {
+		t.Errorf("ten weeks after the gap, the oldest checkpoint has %s", age)
 	}
 }
 
@@ -122,8 +147,8 @@ func TestPartialCheckpointsThinOutAndDisplaceNoWholeOne(t *testing.T) {
 	}
 }
 
-func TestALongGapLeavesTheNewestTen(t *testing.T) {
-	h := &history{now: time.Unix(1e9, 0)}
+func TestALongGapLeavesTheNewestTenBesideOlderServers(t *testing.T) {
+	h := &history{now: time.Unix(1e9, 0), isOld: true}
 	for range 20 {
 		h.named, _ = h.save(time.Hour, backup.Keep)
 	}

@@ -56,6 +56,13 @@ upgrade() {
 		-o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
+# remove_old_kernels removes only those that APT would remove by itself. It keeps the running kernel and the newest ones.
+remove_old_kernels() {
+	old=$(apt-get --simulate autoremove | awk '$1 == "Remv" && $2 ~ /^linux-.*[0-9]+\.[0-9]+/ { print $2 }')
+	# shellcheck disable=SC2086 # Each name is a word.
+	[ -z "$old" ] || patiently apt-get purge --yes -o Dpkg::Use-Pty=0 $old
+}
+
 # restart_engine runs the new Docker, which Debian's package does not do.
 restart_engine() {
 	systemctl cat docker.service >/dev/null 2>&1 || return 0
@@ -80,7 +87,10 @@ refresh) patiently apt-get update -o APT::Update::Error-Mode=any ;;
 install)
 	# This finishes an interrupted installation. What it leaves undone, the upgrade repairs or reports.
 	patiently dpkg --force-confdef --force-confold --configure -a >/dev/null || true
+	# A small /boot must have room before the next kernel arrives. Neither cleanup is worth a failed round.
+	remove_old_kernels >/dev/null || true
 	patiently upgrade
+	apt-get clean >/dev/null || true
 	sync
 	restart_engine
 	;;

@@ -6,7 +6,6 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -33,9 +32,8 @@ type Consensus interface {
 
 // Clock is the cluster's time.
 type Clock interface {
-	// Compare returns the time of this node's own clock. It also reports whether this node or the
-	// calling node knows that the cluster's time has agreed with some clock.
-	Compare(settled bool) (local time.Time, known bool)
+	// Compare returns what the leader needs to know about this node's own clock.
+	Compare(*nodepb.ConfirmRequest) *nodepb.ConfirmResponse
 	// AcceptAsLeader accepts a large step of the clocks. On a follower it fails with
 	// KIND_UNAVAILABLE.
 	AcceptAsLeader(ctx context.Context, req *clusterpb.AcceptClockRequest) (*clusterpb.AcceptClockResponse, error)
@@ -180,8 +178,7 @@ func (s *Service) ReadIndex(ctx context.Context, req *nodepb.ReadIndexRequest) (
 // Confirm answers with the time by this node's clock. The interceptors refuse nodes that are not members, so
 // an answer also confirms that the caller is a member.
 func (s *Service) Confirm(_ context.Context, req *nodepb.ConfirmRequest) (*nodepb.ConfirmResponse, error) {
-	local, settled := s.cfg.Clock.Compare(req.GetClockSettled())
-	resp := &nodepb.ConfirmResponse{Time: local.UnixNano(), ClockSettled: settled}
+	resp := s.cfg.Clock.Compare(req)
 	if req.GetGossipKey() {
 		resp.GossipKey = s.cfg.GossipKey()
 	}

@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
@@ -41,7 +40,9 @@ func (p *parts) ReadIndex(_ context.Context, _ string, term uint64) (string, uin
 	return "epoch", 10 + term, nil
 }
 
-func (p *parts) Compare(settled bool) (time.Time, bool) { return time.Unix(5, 6), settled }
+func (p *parts) Compare(req *nodepb.ConfirmRequest) *nodepb.ConfirmResponse {
+	return &nodepb.ConfirmResponse{Time: 5e9 + 6, ClockSettled: req.GetClockSettled()}
+}
 
 func (p *parts) AcceptAsLeader(_ context.Context, req *clusterpb.AcceptClockRequest) (*clusterpb.AcceptClockResponse, error) {
 	return &clusterpb.AcceptClockResponse{Held: req.GetCheck()}, nil

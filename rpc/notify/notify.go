@@ -59,6 +59,11 @@ func (s *Service) AddTarget(ctx context.Context, req *notifypb.AddTargetRequest)
 	if restricted && req.GetProject() == "" {
 		return nil, errs.New(errs.PermissionDenied, "only admins add targets for the whole cluster: name a project")
 	}
+	if service == notifypb.ServiceHeartbeat {
+		if err := s.checkHeartbeat(ctx, req); err != nil {
+			return nil, err
+		}
+	}
 	target := &notifypb.Target{
 		Id:      call.ID(ctx, 0),
 		Name:    req.GetName(),
@@ -79,6 +84,19 @@ func (s *Service) AddTarget(ctx context.Context, req *notifypb.AddTargetRequest)
 		return nil, errs.New(errs.NotFound, "the target was added, but has been removed since")
 	}
 	return &notifypb.AddTargetResponse{Target: shown(rows.GetNotifyTarget())}, nil
+}
+
+func (s *Service) checkHeartbeat(ctx context.Context, req *notifypb.AddTargetRequest) error {
+	tx, err := s.cfg.State.Read(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(req.GetEvents()) > 0:
+		return errs.New(errs.Invalid, "a heartbeat gets no events: leave them out")
+	case tx.Meta().NodeVersion < 8: // Older servers would queue events for it.
+		return errs.New(errs.Conflict, `a heartbeat needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
+	}
+	return nil
 }
 
 func check(req *notifypb.AddTargetRequest) error {

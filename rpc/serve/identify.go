@@ -130,13 +130,13 @@ func (c *chain) verify(ctx context.Context, header string) (*credential, *holder
 	if err != nil {
 		return nil, nil, err
 	}
-	if found, err := cred.find(c.Store.Read(), c.Now()); found != nil || err != nil {
+	if found, err := cred.find(c.Store.Read(), c.Latest()); found != nil || err != nil {
 		return cred, found, err
 	}
 	bounded, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
 	barrierErr := c.ReadBarrier(bounded)
-	found, err := cred.find(c.Store.Read(), c.Now())
+	found, err := cred.find(c.Store.Read(), c.Latest())
 	switch {
 	case found != nil || err != nil:
 	case barrierErr != nil:

@@ -79,6 +79,8 @@ type Config struct {
 	Ranges *versionpb.Ranges
 	// Now is the cluster's time. Default: time.Now.
 	Now func() time.Time
+	// Latest is the time by which tokens expire. It is later than Now while the servers' clocks are in doubt. Default: Now.
+	Latest func() time.Time
 	// TokenCalls is how many calls per second the node takes from each token; default: DefaultTokenCalls.
 	TokenCalls int
 	// Audit takes the lines of the audit log; see package audit. Default: no audit log.
@@ -110,6 +112,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.Latest == nil {
+		cfg.Latest = cfg.Now
 	}
 	if cfg.Health == nil {
 		cfg.Health = health.NewServer()

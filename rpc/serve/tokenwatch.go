@@ -88,7 +88,7 @@ func (w *tokenWatches) run(ctx context.Context, c *chain, cred *credential, key 
 func (c *chain) watch(ctx context.Context, cred *credential) error {
 	for {
 		changes := state.NewWatchSet()
-		found, err := cred.find(c.Store.Read().Watch(changes), c.Now())
+		found, err := cred.find(c.Store.Read().Watch(changes), c.Latest())
 		if err == nil && found == nil {
 			err = errs.New(errs.Unauthenticated, "the token %s no longer exists: log in with another one", cred.id)
 		}
@@ -103,7 +103,7 @@ func (c *chain) watch(ctx context.Context, cred *credential) error {
 		}
 		timeout := state.NoTimeout
 		if found.expires != nil {
-			timeout = found.expires.AsTime().Sub(c.Now())
+			timeout = found.expires.AsTime().Sub(c.Latest())
 		}
 		changes.WaitTimeout(ctx, timeout)
 		if ctx.Err() != nil {

@@ -67,6 +67,6 @@ func (c *chain) validToken(headers metadata.MD) *holder {
 	if err != nil {
 		return nil
 	}
-	found, _ := cred.find(c.Store.Read(), c.Now()) // found is nil after an error.
+	found, _ := cred.find(c.Store.Read(), c.Latest()) // found is nil after an error.
 	return found
 }

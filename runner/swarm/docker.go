@@ -35,6 +35,8 @@ type State struct {
 	ID        string // the ID of the swarm
 	JoinToken string // the token with which workers join
 	Nodes     []Node // sorted by ID
+	// ShortCertificates is true if a node's certificate can expire while its machine is off for some weeks.
+	ShortCertificates bool
 	// Labels has the labels of machines as their nodes have them, by the IDs of the nodes.
 	Labels map[string]map[string]string
 }
@@ -108,6 +110,7 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	}
 	s.ID = found.Swarm.ID
 	s.JoinToken = found.Swarm.JoinTokens.Worker
+	s.ShortCertificates = hasShortCertificates(found.Swarm)
 	s.Managers = nil // The list of nodes replaces the peers that the engine has reported.
 	s.Labels = map[string]map[string]string{}
 	for _, n := range nodes.Items {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"slices"
+	"strings"
 
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
@@ -19,6 +20,7 @@ const (
 	record            // record the swarm that this engine manages as the cluster's swarm
 	promote           // make a worker a manager
 	demote            // make a manager that is down a worker
+	lengthen          // give the nodes certificates that last
 )
 
 // step is the next thing to do.
@@ -43,6 +45,9 @@ type view struct {
 func (v view) next() (step, error) {
 	e := v.engine
 	switch {
+	case hasExpired(e.Problem):
+		return step{}, errs.New(errs.Conflict, "the certificate with which this machine takes part in the swarm is not valid: "+
+			`check its clock. If the machine was off for weeks, run "waypoint machine recover USER@HOST" with any server`)
 	case e.Problem != "":
 		return step{}, errs.New(errs.Conflict, "the Docker engine of this machine has a problem with its swarm: %s. "+
 			"If too many managers are lost for good, run \"docker swarm init --force-new-cluster\" on one that is "+
@@ -69,8 +74,15 @@ func (v view) next() (step, error) {
 		return step{}, nil
 	case !isRecorded(e, v.swarm):
 		return step{action: record}, nil
+	case e.ShortCertificates && !slices.ContainsFunc(e.Nodes, func(n Node) bool { return !n.Ready }):
+		return step{action: lengthen}, nil // The rotation would not end while a node is away.
 	}
 	return balance(e.Nodes, v.servers, v.longDown), nil
+}
+
+// hasExpired reports whether the problem of an engine is the date of its certificate. Docker has only a text for that.
+func hasExpired(problem string) bool {
+	return strings.Contains(problem, "certificate") && (strings.Contains(problem, "expired") || strings.Contains(problem, "not valid after"))
 }
 
 // isIn reports whether an engine is in the recorded swarm. A worker does not know the ID of its swarm, so it has to

@@ -20,6 +20,17 @@ func nodes(words string) (list []Node, down map[string]bool) {
 	return list, down
 }
 
+func TestCertificatesAreLengthenedOnlyWhileAllNodesAreUp(t *testing.T) {
+	hash := sha256.Sum256(nil)
+	for words, want := range map[string]action{"m m m": lengthen, "m m m-": nothing} {
+		list, _ := nodes(words)
+		v := view{engine: &State{Manager: true, Nodes: list, ShortCertificates: true}, swarm: &runnerpb.Swarm{JoinTokenHash: hash[:]}}
+		if got, err := v.next(); err != nil || got.action != want {
+			t.Errorf("%s: got %v and %v", words, got, err)
+		}
+	}
+}
+
 func TestBalance(t *testing.T) {
 	for _, c := range []struct {
 		name    string

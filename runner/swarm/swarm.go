@@ -54,6 +54,7 @@ type Engine interface {
 	Join(ctx context.Context, addr string, managers []string, token string) error
 	SetManager(ctx context.Context, node string, manager bool) error
 	Remove(ctx context.Context, node string) error
+	LengthenCertificates(ctx context.Context) error
 	Stranded(ctx context.Context) ([]Stranded, error)
 	Pin(ctx context.Context, service Stranded, node string) error
 	Label(ctx context.Context, labels plugin.Labels) error
@@ -236,6 +237,9 @@ func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 		return m.join(ctx, j, v)
 	case record:
 		return m.record(ctx, j)
+	case lengthen:
+		fmt.Fprintln(j.output, "giving the nodes certificates that last while a machine is off")
+		return m.config.Engine.LengthenCertificates(ctx)
 	case promote:
 		fmt.Fprintf(j.output, "making %s a manager\n", next.node.Host)
 		return m.config.Engine.SetManager(ctx, next.node.ID, true)

@@ -86,6 +86,21 @@ func machineExamples() map[problems.Kind]example {
 		problems.PatchIncomplete: {"server/patch-window/", "has not patched all machines", func(w *world) {
 			put(w, &machinepb.PatchRound{Stage: machinepb.PatchRound_STAGE_ENDED, WindowEnd: in(0), Error: "the window has closed"})
 		}},
+		problems.PatchingOff: {"server/no-patch-window/", "The machines are not patched", func(w *world) {
+			w.machine("b", func(m *machinepb.Machine) { m.Facts.Packages = &machinepb.Packages{} })
+			node := proto.CloneOf(w.Store.Read().Nodes()[0])
+			node.JoinedAt = in(-2 * day)
+			put(w, node)
+		}},
+		problems.SystemOutdated: {"server/system/b/", "past its end of life", func(w *world) {
+			w.machine("b", func(m *machinepb.Machine) { m.Facts.System = "Debian GNU/Linux -3" }) // The test's clock is in 2000.
+		}},
+		problems.ClockUnconfirmed: {"server/clocks/", "45d ahead of the cluster's time", func(w *world) {
+			w.vitals["id-b"].Vitals.ClocksAhead = int64(45 * day)
+		}},
+		problems.ClockDiffers: {"server/clock/id-b/", "behind the cluster's time", func(w *world) {
+			w.vitals["id-b"].Vitals.ClockOffset = -int64(time.Hour)
+		}},
 		problems.ReserveMissing: {"server/reserve/b/", "Machine b keeps no reserve", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.Limits = &machinepb.Limits{NeedsReboot: true} })
 		}},

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
@@ -151,7 +152,7 @@ func TestCallersSeeOnlyTheProblemsThatTheyMayKnowOf(t *testing.T) {
 	w := newWorld(t)
 	put(w, &projectpb.Project{Name: "blog"})
 	w.expireCertificate("shop.test")
-	w.expireCertificate("unused.test")
+	put(w, &hostnamepb.Certificate{Name: "unused.test", Names: []string{"unused.test"}, NotBefore: in(-90 * day), NotAfter: in(-day)})
 	w.expiringToken()
 	w.fillStore("b")
 	w.lag("data", "b", "")

@@ -36,7 +36,7 @@ type Config struct {
 	Account  func() (crypto.Signer, error)
 	ACME     *http.Client     // calls the ACME server; default: http.DefaultClient
 	Resolver *net.Resolver    // looks up the names of hosts; the default is the system's resolver
-	Now      func() time.Time // the cluster's time
+	Now      func() time.Time // the machine's time; visitors judge certificates by clocks, and not by the cluster's time
 	Logger   hclog.Logger
 	// Pause is the time between two steps of the task, and the time that the other nodes get to
 	// learn of a challenge; default: 1 s.
@@ -48,6 +48,8 @@ const (
 	// further failure, up to maxRetry: ACME servers count failures.
 	firstRetry = 5 * time.Minute
 	maxRetry   = 12 * time.Hour
+	// doubtPause is how long no certificate is renewed by a clock that is ahead. Let's Encrypt issues five duplicates a week.
+	doubtPause = 36 * time.Hour
 	// orderTimeout bounds one order.
 	orderTimeout = 5 * time.Minute
 	maxError     = 1 << 10 // bytes that are kept of the reason for a failure
@@ -69,6 +71,9 @@ type leaderTerm struct {
 	lead     leader.Term
 	settings *hostnamepb.Settings
 	lookAt   time.Time // when followDelegation asks DNS again
+	// issuedAt is the start of a certificate that was due for renewal at once, and doubtedAt is when that was seen, by the
+	// monotonic clock.
+	issuedAt, doubtedAt time.Time
 	planner
 }
 
@@ -80,7 +85,7 @@ func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
 		tx := t.Store.Read().Watch(watch)
 		t.followSettings(tx)
 		untilLook := t.followDelegation(ctx, tx)
-		next, wait := t.next(tx, t.Now())
+		next, wait := t.next(tx, t.planningTime())
 		wait = min(wait, untilLook)
 		if next.action == idle {
 			watch.WaitTimeout(ctx, max(wait, t.Pause))
@@ -95,6 +100,16 @@ func (c *Certs) Run(ctx context.Context, lead leader.Term) error {
 		_ = task.Sleep(ctx, pause)
 	}
 	return ctx.Err()
+}
+
+// planningTime is the machine's time, unless that is ahead of the ACME server's. Each certificate would then be ordered
+// again and again.
+func (t *leaderTerm) planningTime() time.Time {
+	now, doubted := t.Now(), time.Since(t.doubtedAt)
+	if serverTime := t.issuedAt.Add(doubted); !t.doubtedAt.IsZero() && doubted < doubtPause && serverTime.Before(now) {
+		return serverTime
+	}
+	return now
 }
 
 // followSettings starts afresh when the settings have changed, because the old settings may be why orders failed.
@@ -137,9 +152,13 @@ func (t *leaderTerm) renew(ctx context.Context, name string) error {
 	}
 	if err != nil {
 		t.Logger.Warn("cannot get a certificate", "name", name, "error", err)
-		row = failed(t.Store.Read().Certificate(name), name, err, t.Now())
+		row = failed(t.Store.Read().Certificate(name), name, err, t.planningTime())
 	} else {
 		t.Logger.Info("got a certificate", "name", name, "expires", row.GetNotAfter().AsTime())
+		if t.Now().After(whenLeft(row, renewLeft)) {
+			t.Logger.Warn("the new certificate seems to be old already: set this machine's clock", "name", name)
+			t.issuedAt, t.doubtedAt = row.GetNotBefore().AsTime(), time.Now()
+		}
 	}
 	return t.put(ctx, row)
 }

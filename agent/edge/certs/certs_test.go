@@ -74,6 +74,20 @@ func TestTheZoneAnswersForAllAppsAndForAliases(t *testing.T) {
 	}
 }
 
+func TestAClockThatIsAheadOrdersEachCertificateOnce(t *testing.T) {
+	w := newWorld(t, false)
+	w.ahead.Store(int64(20 * 365 * 24 * time.Hour))
+	w.set(&hostnamepb.Settings{})
+	var rows []*hostnamepb.Certificate
+	for _, host := range []string{"reachable.test", "hosted.test"} {
+		w.add(host)
+		rows = append(rows, w.after(nil, host))
+	}
+	if first := w.Store.Read().Certificate("reachable.test"); first != rows[0] || first.GetChain() == nil {
+		t.Errorf("the first certificate is missing, or was ordered again: %s", first.GetError())
+	}
+}
+
 func TestAnExternalAccountIsBound(t *testing.T) {
 	const key = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
 	w := newWorld(t, true)

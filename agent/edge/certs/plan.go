@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,7 +76,8 @@ func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duratio
 	if !allChallenges(tx) || tx.UIHost() != tx.URLSettings().UIHost() {
 		wait = time.Minute // The version of the node protocol cannot be watched, so it is polled.
 	}
-	for _, name := range wanted(tx) {
+	names := wanted(tx)
+	for _, name := range names {
 		action, at := p.plan(tx, name, now)
 		switch {
 		case action == idle:
@@ -85,6 +87,13 @@ func (p *planner) next(tx *state.Tx, now time.Time) (due step, wait time.Duratio
 			return step{action, name}, 0 // Orders come before all other steps, because visitors may be waiting.
 		case due.action == idle:
 			due = step{action, name}
+		}
+	}
+	for _, c := range tx.Certificates() {
+		// Until it expires, the certificate of a removed domain saves an order if that domain returns.
+		isLeftOver := c.GetOrdered() && !slices.Contains(names, c.GetName()) && !tx.IsCertificateInUse(c)
+		if due.action == idle && isLeftOver && c.GetNotAfter().AsTime().Before(now) {
+			due = step{dropCertificate, c.GetName()}
 		}
 	}
 	return due, wait
@@ -155,7 +164,8 @@ func (p *planner) plan(tx *state.Tx, name string, now time.Time) (action, time.T
 	default:
 		orderAt = p.renewal(own)
 	}
-	if !p.retryNow[name] {
+	isOfWrongClock := own.GetRetryAt().AsTime().Sub(now) > 2*maxRetry
+	if !p.retryNow[name] && !isOfWrongClock {
 		orderAt = clock.Later(orderAt, own.GetRetryAt().AsTime())
 	}
 

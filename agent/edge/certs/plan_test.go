@@ -86,3 +86,16 @@ func TestWhatIsDoneWhenForAHost(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCertificateOfARemovedDomainGoesWhenItExpires(t *testing.T) {
+	f := rpctest.New(t)
+	now := time.Now()
+	row := &hostnamepb.Certificate{Name: "old.test", Names: []string{"old.test"}, Ordered: true, NotAfter: timestamppb.New(now)}
+	f.Do(&commandpb.Command_CertificatePut{CertificatePut: &commandpb.CertificatePut{Certificate: row}})
+	p := newPlanner()
+	for offset, want := range map[time.Duration]step{-time.Hour: {}, time.Hour: {dropCertificate, "old.test"}} {
+		if got, _ := p.next(f.Store.Read(), now.Add(offset)); got != want {
+			t.Errorf("%s after its end: got %v, want %v", offset, got, want)
+		}
+	}
+}

@@ -63,6 +63,6 @@ func (t *leaderTerm) askRenewal(ctx context.Context, name string) {
 			wait = min(max(time.Until(*answer.RetryAfter), minAsk), maxAsk)
 		}
 	}
-	info.askAt = t.Now().Add(wait)
+	info.askAt = t.planningTime().Add(wait)
 	t.renewals[name] = info
 }

@@ -34,6 +34,9 @@ func (s *scan) reportAll(report *problems.Report) {
 		}
 		wasOpen := s.isOpen(p.Key)
 		s.reportProblem(hold, e)
+		if wasOpen {
+			s.remind(e)
+		}
 		raised[p.Key] = !wasOpen && s.isOpen(p.Key)
 	}
 	for _, end := range report.Ended {

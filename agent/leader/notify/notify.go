@@ -12,6 +12,8 @@
 //     minutes, with all events since the previous message.
 //   - The end of a problem is reported once the problem has been gone for 30 seconds. If the problem keeps coming
 //     back, that wait grows to at most an hour.
+//   - A problem that lasts is reported again every week.
+//   - A heartbeat gets no messages. It is requested every minute, while sites and backups are well.
 //   - If a message cannot be delivered, it is sent again, at intervals that grow from 10 seconds to 15 minutes. Up to
 //     100 events wait for the target meanwhile.
 //   - If a target rejects the content of a message, that message is dropped after 5 attempts.

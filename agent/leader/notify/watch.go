@@ -27,6 +27,8 @@ const (
 	scanEvery = 5 * time.Second
 	// A problem is flapping if it comes back within flapWindow after its end.
 	flapWindow = 2 * time.Hour
+	// remindEvery is the time between two messages about a problem that lasts.
+	remindEvery = 7 * day
 	// keepResolved is how long an alert is kept after its end. It is longer than jobsBack.
 	keepResolved = day + time.Hour
 
@@ -52,6 +54,8 @@ func quietPeriod(flaps uint32) time.Duration {
 // watch looks for problems while there are targets.
 func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 	var w *watcher
+	beats := &heartbeats{Notifier: n, term: term}
+	defer beats.running.Wait()
 	for ctx.Err() == nil {
 		changes := state.NewWatchSet()
 		targets := n.Store.Read().Watch(changes).NotifyTargets()
@@ -68,6 +72,7 @@ func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 		if err := result.record(ctx, term); err != nil && ctx.Err() == nil {
 			n.Logger.Warn("cannot record alerts, retrying", "error", err)
 		}
+		beats.sendDue(ctx, result)
 		_ = task.Sleep(ctx, scanEvery)
 	}
 	return ctx.Err()
@@ -97,6 +102,7 @@ type scan struct {
 	seen     map[string]streak          // the streaks of the problems that this scan has looked at
 	changes  []*notifypb.Alert          // the alerts to record
 	outdated []string                   // the keys of the alerts to forget
+	problems []*problems.Problem
 }
 
 func (w *watcher) scan() *scan {
@@ -121,6 +127,7 @@ func (w *watcher) scan() *scan {
 		Restarts:  w.restarts.count(s.tx, s.now),
 		ForAlerts: true,
 	})
+	s.problems = report.Problems
 	s.reportAll(report)
 	s.checkDeployments()
 	s.closeRest(report.Unknown)
@@ -203,6 +210,18 @@ func (s *scan) reportProblem(hold time.Duration, e *notifypb.Event) {
 		e.Since = timestamppb.New(since)
 	}
 	s.put(e, flaps)
+}
+
+// remind repeats an open alert that is a week old, with the present texts of its problem.
+func (s *scan) remind(e *notifypb.Event) {
+	old := s.alerts[e.GetKey()]
+	if !s.isOpen(e.GetKey()) || s.now.Sub(old.GetEvent().GetAt().AsTime()) < remindEvery {
+		return
+	}
+	e.Reminder = true
+	e.At = timestamppb.New(s.now)
+	e.Since = old.GetEvent().GetSince()
+	s.put(e, old.GetFlaps())
 }
 
 // reportHealthy ends the alert of a problem once the problem has been gone for its quiet period.

@@ -23,6 +23,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
 
@@ -163,6 +164,10 @@ func TestWhatEndsInTwoWeeksIsTold(t *testing.T) {
 				Name: name, Names: []string{name}, Chain: []byte("c"), SealedKey: []byte("k"), Ordered: true, NotBefore: in(-age), NotAfter: in(left),
 			}}})
 		}
+		for _, host := range []string{"example.com", "short.example.com", "put-off.example.com"} {
+			rpctest.Put(w.Fixture, &hostnamepb.Hostname{Name: host, App: shop("web")})
+		}
+		certificate("removed.example.com", 89*day, day)
 		certificate("example.com", 76*day, 14*day+soon)
 		certificate("short.example.com", 3*day, 3*day)
 		certificate("put-off.example.com", 4*day, day) // its renewal need not have begun

@@ -41,6 +41,7 @@ func forms() []form {
 		dialogForm("/start/domain", domainDialog),
 		dialogForm("/start/https", httpsDialog),
 		dialogForm("/start/bucket", bucketDialog),
+		dialogForm("/start/patching", patchingDialog),
 		{"/access/new", "newtoken", loadNewToken, submitNewToken},
 		{"/cluster/notifications/new", "newtarget", loadNewTarget, submitNewTarget},
 		{"/new", "source", loadSource, submitSource},

@@ -69,6 +69,11 @@ func loadGuide(v *view, f *overviewFacts) ([]guideStep, error) {
 	steps := []guideStep{
 		domain, https, bucketStep(store, hasRecovery(v, store)), siteStep(f.projects, f.status.GetApps()), backupStep(backups),
 	}
+	unattended, err := loadUnattendedSteps(v)
+	if err != nil {
+		return nil, err
+	}
+	steps = append(steps, unattended...)
 	if next := slices.IndexFunc(steps, func(s guideStep) bool { return !s.Done }); next >= 0 {
 		steps[next].IsNext = true
 	}

@@ -27,6 +27,9 @@ func (t target) Title() string { return strings.TrimPrefix(t.GetProject()+"/"+t.
 
 // Types names the types of events that the target gets.
 func (t target) Types() string {
+	if t.IsHeartbeat() {
+		return "None"
+	}
 	if len(t.GetEvents()) == 0 {
 		return "All"
 	}

@@ -12,6 +12,9 @@ const (
 	lockSilenceLimit    = 14 * time.Second
 )
 
+// onlyMemberSilenceLimit is when an only member is restarted, so that a Patroni that really hangs does not stay so.
+const onlyMemberSilenceLimit = 15 * time.Minute
+
 // minFreeBytes is the size of two segments of WAL.
 const minFreeBytes = 32 << 20
 
@@ -39,6 +42,7 @@ type patroniObservation struct {
 	primary bool // PostgreSQL runs as a primary
 	renewed bool // Patroni has renewed its lock since the last round
 	live    bool // Patroni's API says that its main loop runs
+	only    bool // the database has no other member
 }
 
 // decidePatroni ends the member if Patroni hangs beside a primary, before its lock can expire. Nothing else would stop
@@ -46,12 +50,14 @@ type patroniObservation struct {
 //
 // A silent API alone proves nothing, because idle connections or a stalled query can occupy all its workers. Missing
 // renewals alone prove nothing either, because the servers may be away: see decideLock.
+//
+// Nothing can replace an only member, so a Patroni that is just slow must not stop it.
 func decidePatroni(s patroniState, o patroniObservation) (patroniState, []action) {
 	if !o.primary || o.renewed || o.live {
 		return patroniState{aliveAt: o.now}, nil
 	}
 	silence := o.now - s.aliveAt
-	if silence < patroniSilenceLimit {
+	if silence < patroniSilenceLimit || (o.only && silence < onlyMemberSilenceLimit) {
 		return s, nil
 	}
 	message := fmt.Sprintf("Patroni has not answered for %d s: stopping this primary", silence/time.Second)

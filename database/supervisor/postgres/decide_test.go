@@ -27,6 +27,8 @@ func TestDecidePatroni(t *testing.T) {
 		"renewals excuse a silent API":        {patroniObservation{now: 60 * second, primary: true, renewed: true}, 60 * second, nil},
 		"a live API excuses missing renewals": {patroniObservation{now: 60 * second, primary: true, live: true}, 60 * second, nil},
 		"a short silence":                     {patroniObservation{now: 9 * second, primary: true}, 0, nil},
+		"an only member that is slow":         {patroniObservation{now: 600 * second, primary: true, only: true}, 0, nil},
+		"an only member that hangs":           {patroniObservation{now: 900 * second, primary: true, only: true}, 0, []actionKind{stopPostgres, endMember}},
 		"a long silence":                      {patroniObservation{now: 10 * second, primary: true}, 0, []actionKind{stopPostgres, endMember}},
 	} {
 		s, actions := decidePatroni(patroniState{}, c.o)

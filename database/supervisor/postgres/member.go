@@ -73,6 +73,12 @@ func (m *member) hasRenewed() bool {
 	return err == nil && file.Size() > 0 && os.Truncate(m.renewals, 0) == nil
 }
 
+// isOnlyMember reads the settings anew, because they name a new member before that one starts.
+func isOnlyMember() bool {
+	settings, err := supervisor.ReadSettings()
+	return err == nil && len(strings.Fields(settings["members"])) == 1
+}
+
 func (m *member) patroniIsLive(ctx context.Context) bool {
 	status, _, err := m.askPatroni(ctx, "/liveness")
 	return err == nil && status == http.StatusOK

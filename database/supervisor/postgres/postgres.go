@@ -114,6 +114,7 @@ func (w *watchers) watchPatroni(ctx context.Context) (time.Duration, error) {
 	o := patroniObservation{primary: w.member.isPrimary()}
 	o.renewed = o.primary && w.member.hasRenewed()
 	o.live = o.primary && !o.renewed && w.member.patroniIsLive(ctx)
+	o.only = o.primary && !o.renewed && isOnlyMember()
 	o.now = w.clock()
 	var actions []action
 	w.patroni, actions = decidePatroni(w.patroni, o)

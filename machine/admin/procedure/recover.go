@@ -59,6 +59,15 @@ func Recover(ctx context.Context, s *Session, o RecoverOptions) (*Result, error)
 	if err != nil {
 		return nil, err
 	}
+	if r.request.Quorum && len(r.request.Begun) == 0 {
+		renewal, err := r.findExpired(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if len(renewal.expired) > 0 {
+			return renewal.run(ctx, c)
+		}
+	}
 	plan, err := lifecycle.PlanRecovery(c, r.request)
 	if err != nil {
 		return nil, err

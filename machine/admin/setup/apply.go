@@ -136,7 +136,7 @@ func (s *Setup) runningServer() *facts {
 // configureCluster sets what applies to all machines. It does so once, so that it never undoes what an admin has set.
 func (s *Setup) configureCluster(ctx context.Context) error {
 	p := s.Plan
-	request := &machinepb.SetSettingsRequest{Servers: uint32(s.options.Servers)}
+	request := &machinepb.SetSettingsRequest{Servers: uint32(s.options.Servers), PatchWindow: p.PatchWindow}
 	if !s.survey.cluster.configured() {
 		request.Network, request.Servers = p.network, uint32(p.servers)
 		if p.fresh {

@@ -32,6 +32,9 @@ func (p *Plan) describe(s *survey) {
 	if p.fresh && p.volumeCopies > 1 {
 		step("keep each new volume on up to %d machines", p.volumeCopies)
 	}
+	if p.PatchWindow != nil && *p.PatchWindow != "" {
+		step("install the system's updates every week, from %s, one machine at a time", *p.PatchWindow)
+	}
 	if domain := s.wishes.URLs.GetDomain(); domain != "" {
 		step("serve apps at APP.%s", domain)
 	}

@@ -35,6 +35,11 @@ type Plan struct {
 	// RoundTripMillis is the longest round trip between two machines, or 0 if none was measured.
 	RoundTripMillis float64 `json:"roundTripMillis,omitempty"`
 
+	// PatchWindow is the window that Apply sets, with "" for none. If it is nil, the setting stays as it is.
+	PatchWindow *string `json:"patchWindow,omitempty"`
+	// OffersPatching is true if only the user can decide about a window, because that means an outage.
+	OffersPatching bool `json:"-"`
+
 	// needsWAN is true if the servers are too far apart for the profile "lan".
 	needsWAN bool
 	// fresh is true if this command, or an interrupted one, creates the cluster. Other clusters keep their behavior.
@@ -106,6 +111,7 @@ func newPlan(s *survey) *Plan {
 		})
 	}
 	p.chooseServers(s)
+	p.choosePatchWindow(s)
 	return p
 }
 

@@ -53,6 +53,8 @@ type Wishes struct {
 	Replaces string
 	Network  machinepb.Network
 	Servers  int
+	// PatchWindow is the window for updates that the user has named, with "" for none. It may be nil.
+	PatchWindow *string
 	// URLs has the settings of URLs that are to change.
 	URLs *hostnamepb.Settings
 	// Addrs and PublicAddrs override the addresses that are found, by the names of machines.

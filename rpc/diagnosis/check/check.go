@@ -74,6 +74,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	}
 	k.checkStores()
 	k.checkOnlyMachine()
+	k.checkUnattended()
 	for _, m := range c.Machines {
 		k.checkPauses(k.forecast(m.Name))
 	}
@@ -85,6 +86,18 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	k.dropDisposable()
 	Conclude(k.result)
 	return k.result
+}
+
+// checkUnattended notes what keeps the cluster from being left alone.
+func (k *checker) checkUnattended() {
+	if k.Unheard {
+		k.addGeneral(note(machinepb.KindNobodyNotified, nil, "nobody would be notified if a site, a backup or a machine failed",
+			`add a target with "waypoint notify add -to=URL", and a monitor with "waypoint notify add -heartbeat=URL"`))
+	}
+	if k.Unpatched {
+		k.addGeneral(note(machinepb.KindNoPatchWindow, nil, "nothing updates Docker on the machines, because no window is set",
+			"run "+machinepb.SetPatchWindowCommand))
+	}
 }
 
 // Blockers returns the findings about a machine that even a drain for that reason cannot avoid.

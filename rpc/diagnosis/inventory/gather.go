@@ -40,6 +40,8 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 		}
 	}
 	g.cluster.OneMachine = tx.HasOneMachine()
+	g.cluster.Unheard = len(tx.Machines()) > 0 && !tx.NotifiesAnybody()
+	g.cluster.Unpatched = tx.LacksPatchWindow()
 	if bucket := tx.Bucket(); bucket.Writable() {
 		g.cluster.State = Backup{Bucket: bucket.Location(), Problem: cmp.Or(tx.BucketObstacle(), tx.ManifestProblem(now))}
 	}

@@ -38,6 +38,8 @@ type Cluster struct {
 	// OneMachine is true if the cluster is a single registered machine. State is the backup of the cluster's state.
 	OneMachine bool
 	State      Backup
+	// Unheard is true if no target gets the cluster's events, and Unpatched if nobody has decided about a window for updates.
+	Unheard, Unpatched bool
 	// Disposable has the forks and previews, as "project/workspace". Nothing in them needs to survive its machine.
 	Disposable map[string]bool
 	// Memory has the bytes that instances use, by their IDs. Gather leaves it empty, because the state lacks it.

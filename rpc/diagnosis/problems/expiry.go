@@ -12,7 +12,6 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/deploymentpb"
-	"waypoint/api/hostnamepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
@@ -81,7 +80,10 @@ func (s *scan) checkExpiry(x expiring) *Problem {
 // checkURLCertificates checks when the certificates of URLs expire.
 func (s *scan) checkURLCertificates() {
 	for _, c := range s.State.Certificates() {
-		if c.GetNotAfter() == nil {
+		// The cluster renews the wildcard of its own domain also while no app has a name there.
+		isOwnWildcard := c.GetName() == "*."+s.State.URLSettings().GetDomain()
+		isLeftOver := c.GetOrdered() && !isOwnWildcard && !s.State.IsCertificateInUse(c)
+		if c.GetNotAfter() == nil || isLeftOver {
 			continue
 		}
 		x := expiring{
@@ -104,23 +106,13 @@ func (s *scan) checkURLCertificates() {
 			}
 		}
 		p := s.checkExpiry(x)
-		if p != nil && servesHost(s.State, c) {
+		if p != nil && s.State.ServesHostname(c) {
 			p.adminOnly = false
 			if p.Severity == failure {
 				p.Severity = outage // Browsers refuse the site.
 			}
 		}
 	}
-}
-
-// servesHost reports whether visitors get a certificate at one of the hosts that tx shows.
-func servesHost(tx *state.Tx, c *hostnamepb.Certificate) bool {
-	return slices.ContainsFunc(tx.Hostnames(nil), func(h *hostnamepb.Hostname) bool {
-		host := tx.HostOf(h)
-		_, parent, _ := strings.Cut(host, ".")
-		covers := slices.Contains(c.GetNames(), host) || slices.Contains(c.GetNames(), "*."+parent)
-		return covers && tx.CertificateFor(host).GetName() == c.GetName()
-	})
 }
 
 // checkTokens checks when the tokens of users and runners expire. It skips logins by single sign-on, and tokens

@@ -83,6 +83,7 @@ func (s *scan) checkMachines() {
 		s.checkStore(m)
 		s.checkReserve(m)
 		s.checkSecurityUpdates(m)
+		s.checkEndOfLife(m)
 		key := unhealthyKey(m.Name)
 		if s.absence(m.Name) != "" {
 			s.unknown(key)

@@ -1,8 +1,13 @@
 package problems
 
 import (
+	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
 	"waypoint/internal/amount"
 	"waypoint/rpc/diagnosis/inventory"
@@ -13,6 +18,8 @@ const (
 	SecurityUpdates Kind = "security-updates"
 	PatchFailed     Kind = "patch-failed"
 	PatchIncomplete Kind = "patch-incomplete"
+	PatchingOff     Kind = "patching-off"
+	SystemOutdated  Kind = "system-outdated"
 )
 
 // checkSecurityUpdates looks whether a machine lacks security updates, or cannot tell.
@@ -41,6 +48,70 @@ func (s *scan) checkSecurityUpdates(m *inventory.Machine) {
 	default:
 		s.ended(key, "Machine "+m.Name+" has its security updates", "")
 	}
+}
+
+// checkPatchWindow gives the owner of a new cluster a day to decide about a window.
+func (s *scan) checkPatchWindow() {
+	key := keyOf(notifypb.TypeServer, "no-patch-window")
+	isOld := func(n *clusterpb.Node) bool { return s.Now.Sub(n.GetJoinedAt().AsTime()) > day }
+	if !s.State.LacksPatchWindow() {
+		s.ended(key, "An admin has decided about the window for patching", "")
+		return
+	}
+	s.add(&Problem{
+		Key:       key,
+		Kind:      PatchingOff,
+		Subject:   named("cluster", ""),
+		Title:     "The machines are not patched",
+		Detail:    "no window is set, and only Waypoint updates Docker on its machines",
+		Impact:    "With fewer than three machines, a window means a short outage. To go without one, set it to off.",
+		Remedy:    machinepb.SetPatchWindowCommand,
+		Hold:      Reminder,
+		expected:  !slices.ContainsFunc(s.State.Nodes(), isOld),
+		adminOnly: true,
+	})
+}
+
+// checkEndOfLife looks whether a machine's system still gets security updates.
+func (s *scan) checkEndOfLife(m *inventory.Machine) {
+	key := keyOf(notifypb.TypeServer, "system", m.Name)
+	system := m.Row.GetFacts().GetSystem()
+	end := endOfLife(system)
+	if end.IsZero() || s.Now.Before(end) {
+		s.ended(key, "Machine "+m.Name+" has a supported system", "")
+		return
+	}
+	s.add(&Problem{
+		Key:       key,
+		Kind:      SystemOutdated,
+		Subject:   named("machine", m.Name),
+		Title:     "The system of machine " + m.Name + " is past its end of life",
+		Detail:    "the free support for " + system + " has ended in " + end.AddDate(0, 0, -1).Format("January 2006"),
+		Impact:    "It gets no more security updates, unless you pay for extended support.",
+		Remedy:    `move to a machine with a newer system: see "waypoint help recovery"`,
+		Hold:      Reminder,
+		adminOnly: true,
+	})
+}
+
+// endOfLife returns when the free security updates of a system end, or the zero time if that is not known. It follows the
+// schedules of Debian and Ubuntu, so that it also knows later releases.
+func endOfLife(system string) time.Time {
+	firstOf := func(year, month int) time.Time { return time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC) }
+	var major, minor int
+	if n, _ := fmt.Sscanf(system, "Debian GNU/Linux %d", &major); n == 1 { // The count tells whether the text fits.
+		if major == 11 {
+			return firstOf(2026, 9)
+		}
+		return firstOf(2028+2*(major-12), 7) // A release comes every two years, and has five years of support.
+	}
+	if n, _ := fmt.Sscanf(system, "Ubuntu %d.%d", &major, &minor); n != 2 {
+		return time.Time{}
+	}
+	if isLTS := major%2 == 0 && minor == 4; isLTS {
+		return firstOf(2000+major+5, 6)
+	}
+	return firstOf(2000+major, minor+10) // The support lasts nine months.
 }
 
 // checkPatchRound looks whether patching has stopped at a machine, or a window has left machines out.

@@ -62,6 +62,11 @@ type Problem struct {
 	adminOnly bool
 }
 
+// HarmsSitesOrBackups reports whether visitors meet the problem, or whether it stops backups.
+func (p *Problem) HarmsSitesOrBackups() bool {
+	return p.Severity == outage || p.Kind == SiteBackupFailing || p.Kind == BackupsFailing || p.Kind == ManifestFailing
+}
+
 // Input is what problems are found in.
 type Input struct {
 	State    *state.Tx // what this view hides has no problems
@@ -103,9 +108,11 @@ func Find(in Input) *Report {
 	// A check comes after the checks that find the causes of its problems.
 	s.checkAbsences()
 	s.checkServers()
+	s.checkClocks()
 	s.checkRunners()
 	s.checkMachines()
 	s.checkPatchRound()
+	s.checkPatchWindow()
 	s.checkGrowth()
 	s.checkURLCertificates()
 	s.checkTokens()

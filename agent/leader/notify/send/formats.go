@@ -120,6 +120,7 @@ func (s Sender) webhookMessage(m *notifypb.Message) object {
 			"resolved":  e.GetResolved(),
 			"cause":     e.GetCause(),
 			"repeats":   e.GetRepeats(),
+			"reminder":  e.GetReminder(),
 			"project":   e.GetApp().GetProject(),
 			"app":       e.GetApp().GetApp(),
 			"workspace": e.GetApp().GetWorkspace(),

@@ -40,9 +40,12 @@ type Sender struct {
 // Send makes one attempt, which ends with ctx. Its errors are *Error.
 func (s Sender) Send(ctx context.Context, to *Endpoint, m *notifypb.Message) error {
 	var err error
-	if to.Service == email {
+	switch to.Service {
+	case email:
 		err = s.mail(ctx, to, m)
-	} else {
+	case heartbeat:
+		err = s.ping(ctx, to)
+	default:
 		err = s.post(ctx, to, m)
 	}
 	var known *Error
@@ -63,7 +66,7 @@ func explain(err error) string {
 	return outbound.Explain(err)
 }
 
-// post posts a message as JSON. It follows no redirects, and does not read the body of the answer.
+// post posts a message as JSON.
 func (s Sender) post(ctx context.Context, to *Endpoint, m *notifypb.Message) error {
 	u, payload := s.request(to, m)
 	var body bytes.Buffer
@@ -72,18 +75,33 @@ func (s Sender) post(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	if err := encoder.Encode(payload); err != nil {
 		return err
 	}
-	var sent atomic.Bool
-	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
-	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodPost, u.String(), &body)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), &body)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "waypoint/"+version.Build().GetRelease())
 	req.Header.Set("Idempotency-Key", `"`+m.GetId()+`"`)
-	if u.User != nil {
-		password, _ := u.User.Password()
-		req.SetBasicAuth(u.User.Username(), password)
+	return s.roundTrip(to, req)
+}
+
+// ping uses GET, which both Healthchecks.io and Uptime Kuma take.
+func (s Sender) ping(ctx context.Context, to *Endpoint) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, to.url.String(), nil)
+	if err != nil {
+		return err
+	}
+	return s.roundTrip(to, req)
+}
+
+// roundTrip follows no redirects, and does not read the body of the answer.
+func (s Sender) roundTrip(to *Endpoint, req *http.Request) error {
+	var sent atomic.Bool
+	ctx := httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
+	req = req.WithContext(ctx)
+	req.Header.Set("User-Agent", "waypoint/"+version.Build().GetRelease())
+	if user := req.URL.User; user != nil {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
 	}
 	transport := to.reach.Transport(&tls.Config{RootCAs: s.Roots})
 	transport.DisableKeepAlives = true

@@ -103,6 +103,9 @@ func details(e *notifypb.Event) string {
 	default:
 		when = since.Format(layout)
 	}
+	if e.GetReminder() {
+		when += "; this is a weekly reminder"
+	}
 	if e.GetRepeats() > 0 && !e.IsTest() {
 		repeats = fmt.Sprintf("%d times since the last message", e.GetRepeats()+1)
 	}

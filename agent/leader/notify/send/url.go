@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/api/notifypb"
 	"waypoint/errs"
 	"waypoint/internal/outbound"
 	"waypoint/internal/shorten"
@@ -22,6 +23,8 @@ const (
 	ntfy    = "ntfy"
 	email   = "email"
 	webhook = "webhook"
+
+	heartbeat = notifypb.ServiceHeartbeat
 )
 
 const urlForms = "use the https:// URL of a webhook or an ntfy topic, " +
@@ -65,10 +68,10 @@ func Parse(text string, restricted bool) (*Endpoint, error) {
 		if _, topic := e.topic(); topic == "" {
 			err = errs.New(errs.Invalid, "the URL has no topic: use https://ntfy.sh/TOPIC")
 		}
-	case web && slices.Contains([]string{slack, discord, teams, webhook}, e.Service): // Any path is valid.
+	case web && slices.Contains([]string{slack, discord, teams, webhook, heartbeat}, e.Service): // Any path is valid.
 	default:
 		err = errs.New(errs.Invalid, "the scheme of the URL is not known: %s; "+
-			"slack+, discord+, teams+, ntfy+ or webhook+ before https:// chooses the format", urlForms)
+			"slack+, discord+, teams+, ntfy+, heartbeat+ or webhook+ before https:// chooses the format", urlForms)
 	}
 	if err == nil {
 		err = e.checkHost()
