@@ -163,6 +163,10 @@ test-current: testall ## as root: test databases, backups and containers with th
 test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
 	$(exclusive) go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
 
+.PHONY: test-years
+test-years: prepare-hosts ## as root, on amd64, for 20 minutes: two years pass for such machines, with outages and wrong clocks
+	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='^TestYears$$' ./test/hosts
+
 .PHONY: test-operator
 test-operator: export FAULTS_SEED := $(SEED)
 test-operator: export FAULTS_DURATION := $(or $(DURATION),30m)

@@ -28,6 +28,7 @@ boot() {
 	mount_disk "$1"
 	mount --bind -o ro "$cache/hosts/packages" "$root/srv/packages"
 	mount --bind -o ro "$cache/hosts/docker/layers" "$root/srv/layers"
+	[[ ! -d $LAB/clocks ]] || sh "$LAB/clocks/$1/install" "$LAB/clocks/$1" "$root" # see test/clocks
 	mount -t sysfs -o ro sysfs "$root/sys"
 	mount -t tmpfs -o mode=755 tmpfs "$root/run"
 	mount -t tmpfs -o mode=755 tmpfs "$root/dev"

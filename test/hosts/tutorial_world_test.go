@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,6 +32,7 @@ type world struct {
 	*Lab
 	store    *s3.Store
 	trusted  string    // the path of the authorities that the laptop trusts
+	acmeCA   string    // the authority of the ACME server's own certificate
 	records  []string  // the reader's lines in the zone of example.com
 	provider *exec.Cmd // the name server of that zone
 }
@@ -109,13 +111,15 @@ func (w *world) createRecord(name, kind, value string) {
 func (w *world) publishRecords() { must.NoError(w.t, w.provider.Process.Signal(syscall.SIGHUP)) }
 
 // startACME runs the ACME server Pebble. The machines trust its own certificate, and the laptop those that it issues.
-func (w *world) startACME() {
+// Its environment gets further variables.
+func (w *world) startACME(env ...string) {
 	w.t.Helper()
 	pebble := filepath.Join(w.dir, "pebble")
-	_, err := Output(exec.CommandContext(w.t.Context(), "go", "build", "-o", pebble,
-		"github.com/letsencrypt/pebble/v2/cmd/pebble"))
+	build := exec.CommandContext(w.t.Context(), "go", "build", "-o", pebble, "github.com/letsencrypt/pebble/v2/cmd/pebble")
+	build.Env = append(os.Environ(), "CGO_ENABLED=1") // Only a dynamically linked program can preload a library.
+	_, err := Output(build)
 	must.NoError(w.t, err)
-	ca := testcert.NewCA(w.t)
+	ca := testcert.NewLastingCA(w.t)
 	cert, key := testcert.PEM(w.t, ca.Issue(w.t, LaptopAddr))
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress":           LaptopAddr + ":14000",
@@ -127,19 +131,26 @@ func (w *world) startACME() {
 		"tlsPort":                 443,
 	}})
 	must.NoError(w.t, err)
-	w.serve("env", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0",
-		pebble, "-config", w.write("pebble.json", string(config)), "-dnsserver", LaptopAddr+":53")
+	command := []string{pebble, "-config", w.write("pebble.json", string(config)), "-dnsserver", LaptopAddr + ":53"}
+	w.serve(slices.Concat([]string{"env", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0"}, env, command)...)
 
-	for _, m := range w.Machines {
-		trust := m.Command("mkdir -p /etc/ssl/certs && cat >/etc/ssl/certs/pebble.pem && sync")
-		trust.Stdin = strings.NewReader(ca.PEM())
-		_, err := Output(trust)
-		must.NoError(w.t, err)
-	}
+	w.acmeCA = ca.PEM()
+	w.trustACME(w.Machines...)
 	own := w.write("pebble-ca.pem", ca.PEM())
 	w.trusted = filepath.Join(w.dir, "trusted.pem")
 	w.Until(time.Minute, func() error {
 		_, err := Output(w.Laptop("curl", "--fail", "--cacert", own, "--output", w.trusted, acmeRoot))
 		return err
 	})
+}
+
+// trustACME makes machines trust the ACME server's own certificate.
+func (w *world) trustACME(machines ...*Machine) {
+	w.t.Helper()
+	for _, m := range machines {
+		trust := m.Command("mkdir -p /etc/ssl/certs && cat >/etc/ssl/certs/pebble.pem && sync")
+		trust.Stdin = strings.NewReader(w.acmeCA)
+		_, err := Output(trust)
+		must.NoError(w.t, err)
+	}
 }

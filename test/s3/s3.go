@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -34,7 +35,7 @@ const (
 // Store is a running store.
 type Store struct {
 	Endpoint string // "https://IP:PORT"; buckets are in the path
-	CA       string // PEM; valid for an hour
+	CA       string // PEM
 	// Backend has the objects, for tests that look at them or damage them. It is nil for SeaweedFS: use StartInMemory.
 	Backend *s3mem.Backend
 
@@ -88,11 +89,35 @@ func serveMemory(t testing.TB, listener net.Listener) *Store {
 	return s
 }
 
+// Clock is the time of a store.
+type Clock func() time.Time
+
+// Now returns the time in UTC.
+func (c Clock) Now() time.Time { return c().UTC() }
+
+// Since returns the time that has passed since t.
+func (c Clock) Since(t time.Time) time.Duration { return c().Sub(t) }
+
+// ServeWithClock is Serve for a store in memory whose answers and objects are dated by a clock. Like Amazon S3, it refuses
+// requests whose time is off by more than 15 minutes.
+func ServeWithClock(t testing.TB, listener net.Listener, clock Clock) *Store {
+	t.Helper()
+	backend := s3mem.New(s3mem.WithTimeSource(clock))
+	must.NoError(t, backend.CreateBucket(Bucket))
+	store := withKey(gofakes3.New(backend, gofakes3.WithTimeSource(clock)).Server())
+	s := serve(t, listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", clock.Now().Format(http.TimeFormat))
+		store.ServeHTTP(w, r)
+	}))
+	s.Backend = backend
+	return s
+}
+
 func serve(t testing.TB, listener net.Listener, handler http.Handler) *Store {
 	t.Helper()
 	host, _, err := net.SplitHostPort(listener.Addr().String())
 	must.NoError(t, err)
-	ca := testcert.NewCA(t)
+	ca := testcert.NewLastingCA(t)
 	s := &Store{Endpoint: "https://" + listener.Addr().String(), CA: ca.PEM(), reachable: true, conns: map[net.Conn]bool{}}
 	s.handler = handler
 	withFaults := inRegion(s.intercepted(s.flaky.before(handler)))

@@ -16,16 +16,27 @@ import (
 	"time"
 )
 
-// CA is a certificate authority. It and what it issues are valid for an hour.
+// CA is a certificate authority. What it issues is valid as long as it is.
 type CA struct {
 	Cert *x509.Certificate
 	key  any
 }
 
-// NewCA returns an authority with a new key.
+// NewCA returns an authority with a new key, which is valid for an hour.
 func NewCA(t testing.TB) *CA {
 	t.Helper()
-	pair := sign(t, nil, time.Hour, &x509.Certificate{
+	return newCA(t, time.Hour)
+}
+
+// NewLastingCA is like NewCA, for ten years.
+func NewLastingCA(t testing.TB) *CA {
+	t.Helper()
+	return newCA(t, 10*365*24*time.Hour)
+}
+
+func newCA(t testing.TB, lifetime time.Duration) *CA {
+	t.Helper()
+	pair := sign(t, nil, lifetime, &x509.Certificate{
 		Subject: pkix.Name{CommonName: "test CA"},
 		IsCA:    true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	})
@@ -48,7 +59,7 @@ func (ca *CA) Issue(t testing.TB, name string) tls.Certificate {
 	if ip := net.ParseIP(name); ip != nil {
 		template.IPAddresses = []net.IP{ip}
 	}
-	pair := sign(t, ca, time.Hour, template)
+	pair := sign(t, ca, time.Until(ca.Cert.NotAfter), template)
 	pair.Certificate = append(pair.Certificate, ca.Cert.Raw)
 	return pair
 }

@@ -1,0 +1,24 @@
+#include "textflag.h"
+
+// func install()
+TEXT ·install(SB),NOSPLIT,$0-0
+	MOVQ	runtime·vdsoClockgettimeSym(SB), AX
+	MOVQ	AX, ·original(SB)
+	LEAQ	clockGettime<>(SB), AX
+	MOVQ	AX, runtime·vdsoClockgettimeSym(SB)
+	RET
+
+// The runtime calls this as a C function. DI is 0 for the wall clock and 1 for the monotonic one, and SI points to the result.
+TEXT clockGettime<>(SB),NOSPLIT|NOFRAME,$0-0
+	PUSHQ	DI
+	PUSHQ	SI
+	PUSHQ	SI // to keep the stack aligned
+	MOVQ	·original(SB), AX
+	CALL	AX
+	POPQ	SI
+	POPQ	SI
+	POPQ	DI
+	MOVQ	·offsets(SB), CX
+	MOVQ	(CX)(DI*8), CX
+	ADDQ	CX, (SI)
+	RET

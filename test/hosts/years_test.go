@@ -1,0 +1,160 @@
+//go:build hosts && amd64
+
+package hosts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"waypoint/test/must"
+)
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+	// stepsInAYear is how often time passes in a year. A workspace keeps its last 24 hours that have a backup, so fewer
+	// steps would not fill its history in the first year.
+	stepsInAYear = 24
+	// maxGrowth is how much larger anything may be after the second year than after the first.
+	maxGrowth = 1.2
+)
+
+// TestYears gives its cluster no command that changes anything, apart from deployments and the restore at the end.
+func TestYears(t *testing.T) {
+	c := startAgingCluster(t)
+	var firstYear map[string]int64
+	runSteps(c.lab, []namedStep{
+		{"the setup", c.setUp},
+		{"the first year", func(l *Lab) { firstYear = c.runForAYear(l) }},
+		{"the second year", func(l *Lab) { wantNoGrowth(l, firstYear, c.runForAYear(l)) }},
+		{"one machine is off for 4 days", func(l *Lab) { c.switchOneOff(l, "a", 4*day) }},
+		{"one machine is off for 120 days", func(l *Lab) { c.switchOneOff(l, "b", 120*day) }},
+		{"all machines are off for 120 days", c.switchAllOff},
+		{"all machines boot a year ahead", func(l *Lab) { c.bootWithWrongClocks(l, year, "clock-unconfirmed") }},
+		{"all machines boot a year behind", func(l *Lab) { c.bootWithWrongClocks(l, -year, "clock-differs") }},
+		{"a bucket is restored after a year", c.restoreAfterAYear},
+	})
+}
+
+// runForAYear deploys the app with the volume at each step, and the one with the database twice. It returns the sizes.
+func (c *agingCluster) runForAYear(l *Lab) map[string]int64 {
+	certificates := len(c.certificates)
+	for step := range stepsInAYear {
+		c.pass(l, year/stepsInAYear)
+		c.deployNotes(l)
+		if step%(stepsInAYear/2) == 0 {
+			c.deployGuestbook(l)
+		}
+	}
+	c.awaitWell(l)
+	// Each of the two sites needs a certificate every 60 days.
+	if issued := len(c.certificates) - certificates; issued < 4 || issued > 16 {
+		l.t.Errorf("visitors have seen %d new certificates in a year", issued)
+	}
+	return c.sizes(l)
+}
+
+func wantNoGrowth(l *Lab, first, second map[string]int64) {
+	for _, name := range slices.Sorted(maps.Keys(first)) {
+		growth := float64(second[name]) / float64(first[name])
+		l.t.Logf("%s: %d KiB after the first year, %d KiB after the second: %.2fx", name, first[name]>>10, second[name]>>10, growth)
+		if growth > maxGrowth {
+			l.t.Errorf("%s: the size may grow to %.1fx", name, maxGrowth)
+		}
+	}
+}
+
+// switchOneOff lets the time pass in steps, so that the other machines do all that they would do meanwhile.
+func (c *agingCluster) switchOneOff(l *Lab, name string, duration time.Duration) {
+	l.PowerOff(name)
+	c.visit(l)
+	const steps = 4
+	for range steps {
+		c.pass(l, duration/steps)
+	}
+	c.deployNotes(l)
+	l.PowerOn(name)
+	c.awaitWhole(l, "a", "b", "c")
+}
+
+func (c *agingCluster) switchAllOff(l *Lab) {
+	before := c.backups(l)
+	l.PowerOff("a", "b", "c")
+	c.clocks.Pass(l.t, 120*day)
+	l.PowerOn("a", "b", "c")
+	c.awaitWhole(l, "a", "b", "c")
+	c.wantHistory(l, before)
+	c.deployNotes(l)
+}
+
+// bootWithWrongClocks lets NTP correct the clocks once the status has named their problem, and visitors were served.
+func (c *agingCluster) bootWithWrongClocks(l *Lab, ahead time.Duration, problem string) {
+	before := c.backups(l)
+	l.PowerOff("a", "b", "c")
+	c.clocks.SetAhead(l.t, ahead, "a", "b", "c")
+	l.PowerOn("a", "b", "c")
+	l.Until(recovery, func() error { return wantProblem(l, problem) })
+	c.visit(l)
+
+	c.clocks.SetAhead(l.t, 0, "a", "b", "c")
+	for _, m := range l.Machines {
+		m.Run("install -D /dev/null /run/systemd/timesync/synchronized")
+	}
+	c.pass(l, 2*time.Hour)
+	c.awaitWhole(l, "a", "b", "c")
+	c.wantHistory(l, before)
+	c.deployNotes(l)
+}
+
+// wantHistory fails the test if more of the earlier backups have expired than new ones have displaced.
+func (c *agingCluster) wantHistory(l *Lab, before []string) {
+	after := c.backups(l)
+	if len(after) < len(before) {
+		l.t.Errorf("%d of %d backups are left; these are gone: %v", len(after), len(before), without(before, after))
+	}
+}
+
+func (c *agingCluster) restoreAfterAYear(l *Lab) {
+	c.pass(l, 2*time.Hour)
+	saved := slices.Clone(c.confirmed)
+	c.pass(l, day)
+	loseMachines(l)
+	c.clocks.Pass(l.t, year)
+	l.Machines = nil
+	addWithoutImages(l, "d", "e", "f")
+	c.world.trustACME(l.Machines...)
+	l.Waypoint("machine", "init", "root@d", "root@e", "root@f", "-restore="+c.recoveryFile)
+
+	c.confirmed = saved
+	c.awaitWhole(l, "d", "e", "f")
+	c.pass(l, 30*day)
+	c.awaitWell(l)
+}
+
+// sizes returns the bytes of the cluster's state, of the bucket, and of what Waypoint and Docker keep on each machine.
+func (c *agingCluster) sizes(l *Lab) map[string]int64 {
+	// The file of a store has room in reserve, so what counts is the usage of its file system.
+	const ofMachine = `du --summarize --one-file-system --block-size=1 /var/lib/docker /var/lib/waypoint* --exclude=store.img
+		df --block-size=1 --output=used,target /var/lib/waypoint-volumes/store | tail -1`
+	sizes := map[string]int64{"the bucket": c.store.Bytes(l.t)}
+	add := func(name, lines string) {
+		l.t.Logf("%s:\n%s", name, lines)
+		for line := range strings.Lines(lines) {
+			var bytes int64
+			_, err := fmt.Sscan(line, &bytes)
+			must.NoError(l.t, err)
+			sizes[name] += bytes
+		}
+	}
+	for _, m := range l.Machines {
+		add("the disk of "+m.Name, m.Run(ofMachine))
+	}
+	state, err := Output(l.Laptop("sh", "-c", "cd; rm -f state; waypoint operator snapshot save state >&2 && wc --bytes state"))
+	must.NoError(l.t, err)
+	add("the state", state)
+	return sizes
+}
