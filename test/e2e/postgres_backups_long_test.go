@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"waypoint/internal/task"
 	"waypoint/test/dockerd"
+	"waypoint/test/must"
 )
 
 // TestPostgresMissesNoSegment damages the last segment of the archive, so that a replay ends exactly where that begins.
@@ -102,6 +104,38 @@ func TestPostgresFetchesManySegmentsAtATime(t *testing.T) {
 		t.Errorf("the copy says %q, want all %d rows, and no downloads that are left", got, segments)
 	}
 	s.must("database", "backup", "db", "-test")
+	s.destroy("db", "copy")
+}
+
+// TestRateOfRestoringPostgres measures the restore of a full backup. Its rows are random text, which compresses to about half.
+func TestRateOfRestoringPostgres(t *testing.T) {
+	const rows = 1_000_000
+	dockerd.NeedImage(t, dockerd.Patroni())
+	c := startCluster(t, 1)
+	newBucketAdmin(t, c).setsUp(0, "backups go to", "s3://backups/cluster")
+	s := newPostgresShop(t, c)
+	s.write("db", "", "")
+	s.must("up")
+	s.awaitBackups("db")
+	ask := func(database, query string) string {
+		return strings.TrimSpace(s.must("database", "connect", database, "--", "--tuples-only", "--no-align", "--command="+query))
+	}
+	ask("db", "CREATE TABLE orders (id int PRIMARY KEY, note text)")
+	for part := range 10 {
+		ask("db", fmt.Sprintf(`INSERT INTO orders SELECT id, (SELECT string_agg(md5(id || '/' || n), '') FROM generate_series(1, 30) n)
+			FROM generate_series(%d, %d, 10) id`, part, rows-1))
+	}
+	mebibytes, err := strconv.ParseFloat(ask("db", "SELECT pg_database_size(current_database()) >> 20"), 64)
+	must.NoError(t, err)
+	s.must("database", "backup", "db")
+
+	began := time.Now()
+	s.must("database", "restore", "db", "-as=copy")
+	took := time.Since(began)
+	t.Logf("the restore of %.0f MiB has taken %s, which is %.0f MiB/s", mebibytes, took.Round(time.Second), mebibytes/took.Seconds())
+	if got := ask("copy", "SELECT count(*) FROM orders"); got != strconv.Itoa(rows) {
+		t.Errorf("the copy has %s rows, want %d", got, rows)
+	}
 	s.destroy("db", "copy")
 }
 

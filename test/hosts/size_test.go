@@ -3,9 +3,12 @@
 package hosts
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
@@ -106,6 +109,53 @@ func (s largeSite) goBackAndForth(l *Lab, machine string, meanwhile func()) {
 	s.wantNoFailure(l)
 	fragileSite{versionedSite: versionedSite{site: s.site}}.forget(began, ended)
 	s.wantAll(l)
+}
+
+// TestASiteThatFitsOnlyOnceIsTestedOnClones makes a site too large for a second copy by a sparse file, which takes no time.
+// That file does not count in the ratio.
+func TestASiteThatFitsOnlyOnceIsTestedOnClones(t *testing.T) {
+	const count = 20_000
+	l := StartCapped(t, Ready, Caps{Memory: "5G", Tasks: 8000, Disk: "10G"})
+	initJournaled(l, "a", "b", "c")
+	s := deployNotes(l, "notes", "", "")
+	visitAll(l, s)()
+	archive := photos.Archive(count)
+	defer archive.Close()
+	upload := l.Laptop("waypoint", "exec", "-i", "-project=notes", "-app=notes", "--",
+		"sh", "-ec", "tar -xC /data; truncate -s 6G /data/sparse")
+	upload.Stdin = archive
+	l.show(upload)
+	awaitVolumes(l, s.project, isWhole)
+	l.Waypoint("backup", "now", "-project=notes")
+
+	before, peak := usedInStores(l), 0
+	meter := harness.StartWriter(t.Context(), func(ctx context.Context, _ int) error {
+		peak = max(peak, usedInStores(l))
+		return harness.Pause(ctx, time.Second)
+	})
+	defer meter.Stop()
+	wantAll(t, l.Waypoint("backup", "test", "-project=notes"), "the bucket lists the same files")
+	meter.Stop()
+	share := float64(peak-before) / float64(count*photos.Size)
+	t.Logf("ratio: the disk of the test, to the photos: %.3f; the bar is 0.1", share)
+	if share > 0.1 {
+		t.Error("the test has taken too much of the disk")
+	}
+	wantAll(t, l.Waypoint("backup", "status"), "clone")
+	s.wantAll(l)
+}
+
+// usedInStores returns the bytes in the fullest store of volumes.
+func usedInStores(l *Lab) (most int) {
+	for _, m := range l.Machines {
+		printed, err := m.Try("sync -f " + store + "; df --output=used --block-size=1 " + store + " | tail -n 1")
+		used, parseErr := strconv.Atoi(printed)
+		if err := errors.Join(err, parseErr); err != nil {
+			l.t.Error(err)
+		}
+		most = max(most, used)
+	}
+	return most
 }
 
 // smallSiteFile is the Compose file of a site whose page is a random text in its volume.
