@@ -43,7 +43,8 @@ func expireAndRecover(l *Lab, live *site, names ...string) {
 	for _, name := range names {
 		l.Machine(name).Run(`set -e; systemctl stop docker.socket docker; cd ` + swarmCertificates + `
 			openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /tmp/ca.key -out swarm-root-ca.crt -subj /CN=swarm-ca
-			openssl x509 -x509toreq -in swarm-node.crt -key swarm-node.key -out /tmp/node.csr
+			sed '/: /d; /^$/d' swarm-node.key >/tmp/node.key # OpenSSL refuses Docker's headers.
+			openssl x509 -x509toreq -in swarm-node.crt -key /tmp/node.key -out /tmp/node.csr
 			openssl x509 -req -in /tmp/node.csr -CA swarm-root-ca.crt -CAkey /tmp/ca.key -days -1 -out swarm-node.crt`)
 	}
 	for _, name := range names {
