@@ -26,10 +26,10 @@ import (
 	"waypoint/test/s3"
 )
 
-// shorterHistories lets a year of 24 steps fill the lists that are limited by count, as a real year does.
+// shorterHistories lets a year with 12 deployments fill the lists that are limited by count, as a real year does.
 var shorterHistories = []clocks.Edit{
 	{File: "agent/leader/jobs/jobs.go", Old: "c.JobsKeep, 1000", New: "c.JobsKeep, 20"},
-	{File: "agent/leader/jobs/jobs.go", Old: "c.OperationsKeep, 100", New: "c.OperationsKeep, 10"},
+	{File: "agent/leader/jobs/jobs.go", Old: "c.OperationsKeep, 100", New: "c.OperationsKeep, 5"},
 }
 
 // agingApps are the sites by their projects: one with a volume, and one with PostgreSQL.
@@ -84,6 +84,7 @@ func (c *agingCluster) setUp(l *Lab) {
 	c.deployGuestbook(l)
 	c.deployNotes(l)
 	c.pass(l, day)
+	c.visit(l)
 	c.awaitWell(l)
 
 	// Without this, a test in which Docker or the containers keep the real time would pass.
@@ -114,7 +115,7 @@ func (c *agingCluster) deployGuestbook(l *Lab) {
 	must.NoError(l.t, err)
 }
 
-// pass lets time pass while no job runs. It returns when both sites have a new backup, and have served visitors.
+// pass lets time pass while no job runs. It returns when both sites have a new backup.
 func (c *agingCluster) pass(l *Lab, duration time.Duration) {
 	l.t.Helper()
 	began := time.Now()
@@ -122,12 +123,10 @@ func (c *agingCluster) pass(l *Lab, duration time.Duration) {
 	idle := time.Since(began)
 	c.clocks.Pass(l.t, duration)
 	since := c.clocks.Now()
-	c.visit(l)
-	visited := time.Since(began)
 	for project := range agingApps {
 		l.Until(2*recovery, func() error { return c.wantBackupSince(l, project, since) })
 	}
-	l.t.Logf("it is %s, after %s (idle %s, visited %s)", since.Format(time.DateOnly), time.Since(began).Round(time.Second), idle, visited)
+	l.t.Logf("it is %s, after %s (idle %s)", since.Format(time.DateOnly), time.Since(began).Round(time.Second), idle)
 }
 
 func wantIdle(l *Lab) error {
@@ -220,6 +219,8 @@ func (c *agingCluster) awaitWhole(l *Lab, names ...string) {
 // awaitWell waits until the status has no problem, and any machine could go off.
 func (c *agingCluster) awaitWell(l *Lab) {
 	l.t.Helper()
+	l.Until(2*recovery, func() error { return wantIdle(l) })
+	c.clocks.Pass(l.t, 10*time.Minute) // This saves the wait for the work that is done every few minutes.
 	l.Until(2*recovery, func() error {
 		problems, err := problemsOf(l)
 		for _, p := range problems {

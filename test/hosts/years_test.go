@@ -16,9 +16,9 @@ import (
 const (
 	day  = 24 * time.Hour
 	year = 365 * day
-	// stepsInAYear is how often time passes in a year. A workspace keeps its last 24 hours that have a backup, so fewer
-	// steps would not fill its history in the first year.
-	stepsInAYear = 24
+	// halfMonth is the step in which a year passes. A workspace keeps its last 24 hours that have a backup, so longer steps
+	// would not fill its history in the first year.
+	halfMonth = year / 24
 	// maxGrowth is how much larger anything may be after the second year than after the first.
 	maxGrowth = 1.2
 )
@@ -40,15 +40,17 @@ func TestYears(t *testing.T) {
 	})
 }
 
-// runForAYear deploys the app with the volume at each step, and the one with the database twice. It returns the sizes.
+// runForAYear deploys the app with the volume each month, and the one with the database twice. It returns the sizes.
 func (c *agingCluster) runForAYear(l *Lab) map[string]int64 {
 	certificates := len(c.certificates)
-	for step := range stepsInAYear {
-		c.pass(l, year/stepsInAYear)
+	for month := range 12 {
+		c.pass(l, halfMonth)
+		c.pass(l, halfMonth)
 		c.deployNotes(l)
-		if step%(stepsInAYear/2) == 0 {
+		if month%6 == 0 {
 			c.deployGuestbook(l)
 		}
+		c.visit(l)
 	}
 	c.awaitWell(l)
 	// Each of the two sites needs a certificate every 60 days.
@@ -77,6 +79,7 @@ func (c *agingCluster) switchOneOff(l *Lab, name string, duration time.Duration)
 		c.pass(l, duration/steps)
 	}
 	c.deployNotes(l)
+	c.visit(l)
 	l.PowerOn(name)
 	c.awaitWhole(l, "a", "b", "c")
 }
@@ -119,9 +122,8 @@ func (c *agingCluster) wantHistory(l *Lab, before []string) {
 }
 
 func (c *agingCluster) restoreAfterAYear(l *Lab) {
-	c.pass(l, 2*time.Hour)
-	saved := slices.Clone(c.confirmed)
 	c.pass(l, day)
+	c.pass(l, day) // The bucket's manifest may name a backup only some minutes later.
 	loseMachines(l)
 	c.clocks.Pass(l.t, year)
 	l.Machines = nil
@@ -129,9 +131,9 @@ func (c *agingCluster) restoreAfterAYear(l *Lab) {
 	c.world.trustACME(l.Machines...)
 	l.Waypoint("machine", "init", "root@d", "root@e", "root@f", "-restore="+c.recoveryFile)
 
-	c.confirmed = saved
 	c.awaitWhole(l, "d", "e", "f")
 	c.pass(l, 30*day)
+	c.visit(l)
 	c.awaitWell(l)
 }
 
