@@ -147,7 +147,7 @@ func (l *Link) configure(key Key, cfg Config) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	change, due := changes(device, key, cfg, l.peers)
+	change, due := changes(device, key, cfg, l.peers, clock.Now())
 	if due {
 		if err := control.ConfigureDevice(Interface, change); err != nil {
 			return Status{}, err

@@ -102,7 +102,7 @@ func createKey(path string) (Key, error) {
 // changes returns what makes a device agree with the key and the configuration, and whether there is anything to do.
 // It leaves out what is right already, because a new key or port ends all sessions. Before has the peers that the
 // device got last time: its own endpoints cannot be compared, since they follow a peer's packets through NAT.
-func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer) (change wgtypes.Config, due bool) {
+func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer, now time.Time) (change wgtypes.Config, due bool) {
 	// WireGuard may alter some bits of a private key, which do not affect the public key.
 	if device.PublicKey != key.PublicKey() {
 		change.PrivateKey = &key
@@ -112,9 +112,9 @@ func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer) (change
 	}
 	present := map[Key]bool{}
 	for _, peer := range device.Peers {
-		present[peer.PublicKey] = true
 		isWanted := slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Key == peer.PublicKey })
-		if !isWanted {
+		present[peer.PublicKey] = isWanted && !hasLostSession(peer, now)
+		if !present[peer.PublicKey] {
 			change.Peers = append(change.Peers, wgtypes.PeerConfig{PublicKey: peer.PublicKey, Remove: true})
 		}
 	}
@@ -133,6 +133,15 @@ func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer) (change
 	return change, change.PrivateKey != nil || change.ListenPort != nil || len(change.Peers) > 0
 }
 
+// hasLostSession reports whether a peer must be removed and added again. WireGuard refuses a handshake that is dated earlier
+// than the peer's last one. Only a removal makes it forget a date from the time when that peer's clock was ahead.
+func hasLostSession(peer wgtypes.Peer, now time.Time) bool {
+	return !peer.LastHandshakeTime.IsZero() && !isCurrent(peer.LastHandshakeTime, now)
+}
+
+// isCurrent is also false for a handshake far in the future, which a corrected clock leaves behind.
+func isCurrent(handshake, now time.Time) bool { return now.Sub(handshake).Abs() < sessionLife }
+
 // reached returns the names of the peers with which a device has a current session.
 func reached(device *wgtypes.Device, peers []Peer, now time.Time) []string {
 	handshakes := map[Key]time.Time{}
@@ -141,7 +150,7 @@ func reached(device *wgtypes.Device, peers []Peer, now time.Time) []string {
 	}
 	var names []string
 	for _, peer := range peers {
-		if now.Sub(handshakes[peer.Key]) < sessionLife {
+		if isCurrent(handshakes[peer.Key], now) {
 			names = append(names, peer.Name)
 		}
 	}

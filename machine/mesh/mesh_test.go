@@ -48,7 +48,7 @@ func TestOnlyWhatDiffersIsChanged(t *testing.T) {
 		{"a new address", []Peer{b, c}, []Peer{b, peer(3, "2001:db8::3")}, []string{"[2001:db8::3]:9706"}},
 		{"a successor", []Peer{b, c}, []Peer{b, peer(4, "192.0.2.4")}, []string{"remove", "192.0.2.4:9706"}},
 	} {
-		change, due := changes(device, key, Config{Port: 9706, Peers: test.peers}, test.before)
+		change, due := changes(device, key, Config{Port: 9706, Peers: test.peers}, test.before, time.Now())
 		var got []string
 		for _, p := range change.Peers {
 			if p.Remove {
@@ -60,6 +60,25 @@ func TestOnlyWhatDiffersIsChanged(t *testing.T) {
 		endsSessions := change.PrivateKey != nil || change.ListenPort != nil || change.ReplacePeers
 		if !slices.Equal(got, test.want) || due != (len(test.want) > 0) || endsSessions {
 			t.Errorf("%s: the change is %+v", test.name, change)
+		}
+	}
+}
+
+func TestAPeerWhoseSessionIsLostIsAddedAgain(t *testing.T) {
+	key, now := Key{1}, time.Now()
+	peers := []Peer{{Key: Key{2}, Addr: netip.MustParseAddr("10.197.0.2"), Outside: netip.MustParseAddr("192.0.2.2")}}
+	for handshake, isLost := range map[time.Time]bool{
+		{}:                        false,
+		now.Add(-2 * time.Minute): false,
+		now.Add(time.Second):      false,
+		now.Add(-4 * time.Minute): true,
+		now.AddDate(1, 0, 0):      true,
+	} {
+		device := &wgtypes.Device{PublicKey: key.PublicKey(), Peers: []wgtypes.Peer{{PublicKey: Key{2}, LastHandshakeTime: handshake}}}
+		change, due := changes(device, key, Config{Peers: peers}, peers, now)
+		isRenewed := len(change.Peers) == 2 && change.Peers[0].Remove && change.Peers[1].Endpoint != nil
+		if due != isLost || isRenewed != isLost {
+			t.Errorf("after a handshake at %s, the change is %+v", handshake, change)
 		}
 	}
 }
