@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/test/harness"
 )
@@ -50,7 +49,10 @@ func expireAndRecover(l *Lab, live *site, names ...string) {
 	for _, name := range names {
 		l.Machine(name).Run("systemctl start docker")
 	}
-	l.Until(3*time.Minute, func() error { return l.wantOutput("machine recover", "job", "list", "-all") })
+	for _, name := range names {
+		advice := "Machine " + name + ` needs attention[^!]*waypoint\s+machine\s+recover`
+		l.Until(recovery, func() error { return l.wantOutput(advice, "status") })
+	}
 	wantAll(l.t, l.Waypoint("machine", "recover", approve, "root@a"), "The swarm is repaired")
 	l.wantWhole("a", "b", "c")
 	live.wantAll(l)

@@ -10,10 +10,12 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
+	"waypoint/internal/shorten"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -113,6 +115,10 @@ func (s *scan) checkMachines() {
 			Remedy:  "waypoint machine list",
 			Hold:    SlowGrace,
 		}
+		if job := s.failedSwarmJob(m); job != nil {
+			p.Detail += "; " + shorten.Line(job.GetError(), maxError)
+			p.Remedy = "waypoint job watch " + job.GetId()
+		}
 		if isSilent {
 			p.Impact = "Writes to its volumes are neither copied nor confirmed."
 			p.Remedy = "on that machine: systemctl status waypoint-machine"
@@ -120,6 +126,24 @@ func (s *scan) checkMachines() {
 		}
 		s.add(p)
 	}
+}
+
+// failedSwarmJob returns the job that says why a machine's engine is not in the swarm, or nil.
+func (s *scan) failedSwarmJob(m *inventory.Machine) *jobpb.Job {
+	if !m.RunnerConnected() || m.SwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_NONE {
+		return nil
+	}
+	for _, job := range s.State.Jobs(state.JobFilter{Limit: jobsChecked}) {
+		isOwn := s.State.Runner(job.GetRunnerId()).GetHost() == m.Name
+		if !isOwn || job.GetSpec().GetOperation() != jobpb.Operation_OPERATION_SWARM || !state.JobEnded(job) {
+			continue
+		}
+		if job.GetState() == jobpb.State_STATE_FAILED {
+			return job
+		}
+		break
+	}
+	return nil
 }
 
 // isSilent reports whether no server hears from the service of a machine. The age of its report shows that much later.
