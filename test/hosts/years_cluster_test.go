@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -22,6 +23,7 @@ import (
 	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	"waypoint/test/clocks"
+	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
 )
@@ -115,18 +117,25 @@ func (c *agingCluster) deployGuestbook(l *Lab) {
 	must.NoError(l.t, err)
 }
 
-// pass lets time pass while no job runs. It returns when both sites have a new backup.
+// pass lets time pass while no job runs, and returns when both sites have a new backup. The step may make work time out
+// that was under way. The cluster repeats that within an hour, so the test lets up to two more hours pass.
 func (c *agingCluster) pass(l *Lab, duration time.Duration) {
 	l.t.Helper()
-	began := time.Now()
-	l.Until(2*recovery, func() error { return wantIdle(l) })
-	idle := time.Since(began)
-	c.clocks.Pass(l.t, duration)
-	since := c.clocks.Now()
-	for project := range agingApps {
-		l.Until(2*recovery, func() error { return c.wantBackupSince(l, project, since) })
+	began, since := time.Now(), c.clocks.Now().Add(duration)
+	var err error
+	for _, step := range []time.Duration{duration, time.Hour, time.Hour} {
+		l.Until(2*recovery, func() error { return wantIdle(l) })
+		c.clocks.Pass(l.t, step)
+		err = harness.Until(l.t.Context(), 30*time.Second, func() error {
+			return cmp.Or(c.wantBackupSince(l, "guestbook", since), c.wantBackupSince(l, "notes", since))
+		})
+		if err == nil {
+			break
+		}
+		l.t.Log(err)
 	}
-	l.t.Logf("it is %s, after %s (idle %s)", since.Format(time.DateOnly), time.Since(began).Round(time.Second), idle)
+	must.NoError(l.t, err)
+	l.t.Logf("it is %s, after %s", since.Format(time.DateOnly), time.Since(began).Round(time.Second))
 }
 
 func wantIdle(l *Lab) error {
@@ -134,6 +143,12 @@ func wantIdle(l *Lab) error {
 	err := askJSON(l, &list, "job", "list", "-all", "-state=queued", "-state=running")
 	for _, job := range list.GetJobs() {
 		err = errors.Join(err, fmt.Errorf("job %s has not ended: %v", job.GetId(), job.GetSpec()))
+	}
+	for _, m := range l.Machines {
+		// A database's own backup is no job. The command fails on a machine that is off.
+		if found, _ := m.Try(`pgrep --list-full --full '^pgbackrest .*(backup|expire|restore)'`); found != "" {
+			err = errors.Join(err, fmt.Errorf("machine %s runs %s", m.Name, found))
+		}
 	}
 	return err
 }
