@@ -117,25 +117,31 @@ func (c *agingCluster) deployGuestbook(l *Lab) {
 	must.NoError(l.t, err)
 }
 
-// pass lets time pass while no job runs, and returns when both sites have a new backup. The step may make work time out
-// that was under way. The cluster repeats that within an hour, so the test lets up to two more hours pass.
+// pass lets time pass while no job runs, and returns when both sites have a new backup. To the leader, all machines seem
+// silent for an instant, which may cancel a backup. The cluster repeats that within an hour, so the test lets hours pass.
 func (c *agingCluster) pass(l *Lab, duration time.Duration) {
 	l.t.Helper()
 	began, since := time.Now(), c.clocks.Now().Add(duration)
-	var err error
-	for _, step := range []time.Duration{duration, time.Hour, time.Hour} {
-		l.Until(2*recovery, func() error { return wantIdle(l) })
+	wantBackups := func() error { return cmp.Or(c.wantBackupSince(l, "guestbook", since), c.wantBackupSince(l, "notes", since)) }
+	for _, step := range []time.Duration{duration, time.Hour, time.Hour, time.Hour} {
+		awaitIdle(l)
+		if wantBackups() == nil {
+			break
+		}
 		c.clocks.Pass(l.t, step)
-		err = harness.Until(l.t.Context(), 30*time.Second, func() error {
-			return cmp.Or(c.wantBackupSince(l, "guestbook", since), c.wantBackupSince(l, "notes", since))
-		})
+		err := harness.Within(l.t.Context(), 15*time.Second, wantBackups)
 		if err == nil {
 			break
 		}
 		l.t.Log(err)
 	}
-	must.NoError(l.t, err)
+	l.Until(recovery, wantBackups)
 	l.t.Logf("it is %s, after %s", since.Format(time.DateOnly), time.Since(began).Round(time.Second))
+}
+
+func awaitIdle(l *Lab) {
+	l.t.Helper()
+	l.Until(2*recovery, func() error { return wantIdle(l) })
 }
 
 func wantIdle(l *Lab) error {
@@ -234,7 +240,7 @@ func (c *agingCluster) awaitWhole(l *Lab, names ...string) {
 // awaitWell waits until the status has no problem, and any machine could go off.
 func (c *agingCluster) awaitWell(l *Lab) {
 	l.t.Helper()
-	l.Until(2*recovery, func() error { return wantIdle(l) })
+	awaitIdle(l)
 	c.clocks.Pass(l.t, 10*time.Minute) // This saves the wait for the work that is done every few minutes.
 	l.Until(2*recovery, func() error {
 		problems, err := problemsOf(l)
