@@ -20,11 +20,18 @@ const (
 	killedCode = 137             // the exit code after SIGKILL
 )
 
+// hasSettled reports whether settleTime has passed since a change. A change far in the future was dated by a clock that has
+// been corrected since.
+func hasSettled(changedAt, now time.Time) bool {
+	const maxSkew = 5 * time.Minute
+	return now.Sub(changedAt) >= settleTime || changedAt.Sub(now) > maxSkew
+}
+
 // ContainerStatus returns the status of an instance that is a container.
 func ContainerStatus(c container.InspectResponse, now time.Time) plugin.InstanceStatus {
 	state := c.State
 	startedAt, err := time.Parse(time.RFC3339Nano, state.StartedAt)
-	justStarted := err != nil || now.Sub(startedAt) < settleTime
+	justStarted := err != nil || !hasSettled(startedAt, now)
 	running := state.Status == container.StateRunning
 	crashing := c.RestartCount >= maxExits
 	hasHealthcheck := state.Health != nil && state.Health.Status != container.NoHealthcheck
@@ -92,9 +99,9 @@ func describeContainerEnd(c container.InspectResponse) string {
 // the same slot, so an instance has one or more tasks. SlotStatus sorts them, the newest first. If the instance has
 // failed, lastEnded is the ID of the task that has ended last.
 func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus, lastEnded string) {
-	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	slices.SortFunc(tasks, newestFirst)
 	newest := &tasks[0]
-	settled := now.Sub(newest.Status.Timestamp) >= settleTime
+	settled := hasSettled(newest.Status.Timestamp, now)
 	if newest.Status.State == swarm.TaskStateRunning && settled {
 		return plugin.InstanceStatus{State: plugin.InstanceReady}, ""
 	}
@@ -118,6 +125,17 @@ func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus
 		return failed("ended " + DescribeTaskEnd(last)), last.ID
 	}
 	return starting("ended " + DescribeTaskEnd(last)), ""
+}
+
+// newestFirst orders the tasks of a slot. The one that stays is the newest, even if a wrong clock has dated others later.
+func newestFirst(a, b swarm.Task) int {
+	switch {
+	case TaskStays(a) == TaskStays(b):
+		return b.CreatedAt.Compare(a.CreatedAt)
+	case TaskStays(a):
+		return -1
+	}
+	return 1
 }
 
 // keepsHealthcheck reports whether the swarm waits for the HEALTHCHECK of a task's image.

@@ -43,3 +43,22 @@ func TestAnInstanceHasFailedWhenItsRestartsAreUsedUp(t *testing.T) {
 		t.Errorf("after the last attempt, the status is %+v", status)
 	}
 }
+
+func TestDatesFromAClockThatWasAheadDoNotKeepAnInstanceFromBeingReady(t *testing.T) {
+	now := time.Now()
+	task := func(desired, state swarm.TaskState, at time.Time) swarm.Task {
+		return swarm.Task{Meta: swarm.Meta{CreatedAt: at}, DesiredState: desired, Status: swarm.TaskStatus{State: state, Timestamp: at}}
+	}
+	nextYear := now.AddDate(1, 0, 0)
+	for name, tasks := range map[string][]swarm.Task{
+		"it has started then": {task(swarm.TaskStateRunning, swarm.TaskStateRunning, nextYear)},
+		"it has replaced one": {
+			task(swarm.TaskStateShutdown, swarm.TaskStateFailed, nextYear),
+			task(swarm.TaskStateRunning, swarm.TaskStateRunning, now.Add(-time.Minute)),
+		},
+	} {
+		if status, _ := SlotStatus(tasks, now); status.State != plugin.InstanceReady {
+			t.Errorf("%s: the status is %+v", name, status)
+		}
+	}
+}
