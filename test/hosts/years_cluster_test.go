@@ -28,10 +28,14 @@ import (
 	"waypoint/test/s3"
 )
 
-// shorterHistories lets a year with 12 deployments fill the lists that are limited by count, as a real year does.
-var shorterHistories = []clocks.Edit{
-	{File: "agent/leader/jobs/jobs.go", Old: "c.JobsKeep, 1000", New: "c.JobsKeep, 20"},
-	{File: "agent/leader/jobs/jobs.go", Old: "c.OperationsKeep, 100", New: "c.OperationsKeep, 5"},
+// scaledDown adapts servers to a year of a few minutes. With shorter histories, a few deployments fill them as a real year does.
+// Each step of time ends the leader's term, so a leader must clean up within seconds.
+var scaledDown = []clocks.Edit{
+	{File: "agent/leader/jobs/jobs.go", Old: "c.JobsKeep, 1000", New: "c.JobsKeep, 6"},
+	{File: "agent/leader/jobs/jobs.go", Old: "c.OperationsKeep, 100", New: "c.OperationsKeep, 3"},
+	{File: "agent/leader/jobs/jobs.go", Old: "c.PruneEvery, time.Minute", New: "c.PruneEvery, 3*time.Second"},
+	{File: "agent/leader/journal/prune.go", Old: "pruneEvery = 30 * time.Minute", New: "pruneEvery = 5 * time.Second"},
+	{File: "agent/leader/layers/layers.go", Old: "retryPause = 17 * time.Minute", New: "retryPause = 5 * time.Second"},
 }
 
 // agingApps are the sites by their projects: one with a volume, and one with PostgreSQL.
@@ -57,7 +61,7 @@ type agingCluster struct {
 
 func startAgingCluster(t *testing.T) *agingCluster {
 	programs := t.TempDir()
-	clocks.Build(t, programs, shorterHistories, "cmd/waypoint", "cmd/waypoint-entrypoint", "cmd/waypoint-member")
+	clocks.Build(t, programs, scaledDown, "cmd/waypoint", "cmd/waypoint-entrypoint", "cmd/waypoint-member")
 	l := startNetwork(t)
 	l.Use(programs)
 	c := &agingCluster{
@@ -122,7 +126,9 @@ func (c *agingCluster) deployGuestbook(l *Lab) {
 func (c *agingCluster) pass(l *Lab, duration time.Duration) {
 	l.t.Helper()
 	began, since := time.Now(), c.clocks.Now().Add(duration)
-	wantBackups := func() error { return cmp.Or(c.wantBackupSince(l, "guestbook", since), c.wantBackupSince(l, "notes", since)) }
+	wantBackups := func() error {
+		return cmp.Or(c.wantBackupSince(l, "guestbook", since), c.wantBackupSince(l, "notes", since))
+	}
 	for _, step := range []time.Duration{duration, time.Hour, time.Hour, time.Hour} {
 		awaitIdle(l)
 		if wantBackups() == nil {

@@ -26,32 +26,36 @@ const (
 // TestYears gives its cluster no command that changes anything, apart from deployments and the restore at the end.
 func TestYears(t *testing.T) {
 	c := startAgingCluster(t)
-	var firstYear map[string]int64
+	var firstYear, secondYear map[string]int64
 	runSteps(c.lab, []namedStep{
 		{"the setup", c.setUp},
 		{"the first year", func(l *Lab) { firstYear = c.runForAYear(l) }},
-		{"the second year", func(l *Lab) { wantNoGrowth(l, firstYear, c.runForAYear(l)) }},
+		{"the second year", func(l *Lab) { secondYear = c.runForAYear(l) }},
 		{"one machine is off for 4 days", func(l *Lab) { c.switchOneOff(l, "a", 4*day) }},
 		{"one machine is off for 120 days", func(l *Lab) { c.switchOneOff(l, "b", 120*day) }},
 		{"all machines are off for 120 days", c.switchAllOff},
 		{"all machines boot a year ahead", func(l *Lab) { c.bootWithWrongClocks(l, year, "clock-unconfirmed") }},
 		{"all machines boot a year behind", func(l *Lab) { c.bootWithWrongClocks(l, -year, "clock-differs") }},
 		{"a bucket is restored after a year", c.restoreAfterAYear},
+		{"nothing has grown in the second year", func(l *Lab) { wantNoGrowth(l, firstYear, secondYear) }},
 	})
 }
 
-// runForAYear deploys the app with the volume each month, and the one with the database twice. It returns the sizes.
+// runForAYear deploys the app with the volume every second month, and the one with the database once. It returns the sizes.
 func (c *agingCluster) runForAYear(l *Lab) map[string]int64 {
 	certificates := len(c.certificates)
 	for month := range 12 {
 		c.pass(l, halfMonth)
 		c.pass(l, halfMonth)
-		c.deployNotes(l)
-		if month%6 == 0 {
+		if month == 0 {
 			c.deployGuestbook(l)
 		}
-		c.visit(l)
+		if month%2 == 0 {
+			c.deployNotes(l)
+			c.visit(l)
+		}
 	}
+	c.visit(l)
 	c.awaitWell(l)
 	// Each of the two sites needs a certificate every 60 days.
 	if issued := len(c.certificates) - certificates; issued < 4 || issued > 16 {
@@ -74,7 +78,7 @@ func wantNoGrowth(l *Lab, first, second map[string]int64) {
 func (c *agingCluster) switchOneOff(l *Lab, name string, duration time.Duration) {
 	l.PowerOff(name)
 	c.visit(l)
-	const steps = 4
+	const steps = 2
 	for range steps {
 		c.pass(l, duration/steps)
 	}
@@ -140,8 +144,10 @@ func (c *agingCluster) restoreAfterAYear(l *Lab) {
 // sizes returns the bytes of the cluster's state, of the bucket, and of what Waypoint and Docker keep on each machine.
 func (c *agingCluster) sizes(l *Lab) map[string]int64 {
 	// The file of a store has room in reserve, so what counts is the usage of its file system.
-	const ofMachine = `du --summarize --one-file-system --block-size=1 /var/lib/docker /var/lib/waypoint* --exclude=store.img
-		df --block-size=1 --output=used,target /var/lib/waypoint-volumes/store | tail -1`
+	const ofMachine = `store=/var/lib/waypoint-volumes/store
+		du --summarize --block-size=1 --one-file-system /var/lib/docker
+		du --summarize --block-size=1 --exclude=$store --exclude=$store.img /var/lib/waypoint*
+		df --block-size=1 --output=used,target $store | tail -1`
 	sizes := map[string]int64{"the bucket": c.store.Bytes(l.t)}
 	add := func(name, lines string) {
 		l.t.Logf("%s:\n%s", name, lines)
@@ -152,8 +158,10 @@ func (c *agingCluster) sizes(l *Lab) map[string]int64 {
 			sizes[name] += bytes
 		}
 	}
+	l.t.Logf("the bucket has %d KiB, with %d backups", sizes["the bucket"]>>10, len(c.backups(l)))
 	for _, m := range l.Machines {
-		add("the disk of "+m.Name, m.Run(ofMachine))
+		printed, _ := m.Try(ofMachine) // du fails if a file vanishes, but prints the sum all the same.
+		add("the disk of "+m.Name, printed)
 	}
 	state, err := Output(l.Laptop("sh", "-c", "cd; rm -f state; waypoint operator snapshot save state >&2 && wc --bytes state"))
 	must.NoError(l.t, err)

@@ -73,13 +73,3 @@ func (s *Store) DeleteAll(t testing.TB, selects func(name string) bool) int {
 	}
 	return len(names)
 }
-
-// Bytes returns the size of the objects in the bucket, without their earlier versions.
-func (s *Store) Bytes(t testing.TB) (total int64) {
-	t.Helper()
-	for object, err := range s.client(t).List(t.Context(), "") {
-		must.NoError(t, err)
-		total += object.Size
-	}
-	return total
-}

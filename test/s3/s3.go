@@ -210,3 +210,14 @@ func withKey(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
+
+// Bytes returns the size of the objects in a bucket in memory, without their earlier versions.
+func (s *Store) Bytes(t testing.TB) (total int64) {
+	t.Helper()
+	list, err := s.Backend.ListBucket(Bucket, nil, gofakes3.ListBucketPage{})
+	must.NoError(t, err)
+	for _, object := range list.Contents {
+		total += object.Size
+	}
+	return total
+}
