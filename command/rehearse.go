@@ -70,14 +70,14 @@ type rehearser struct {
 // run makes the fork, and runs the job between two rounds of requests. Jobs handle signals themselves, so only the
 // other steps get the context that ends with a signal.
 func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *jobpb.Spec) (*rehearsal.Report, error) {
-	paths, err := probe.FindPaths(interruptible, r.cc, &apppb.Ref{Project: r.fork.Project, Workspace: from})
+	sample, err := probe.TakeSample(interruptible, r.cc, &apppb.Ref{Project: r.fork.Project, Workspace: from})
 	if err != nil {
 		return nil, err
 	}
 	if err := r.makeFork(ctx, from); err != nil {
 		return nil, fmt.Errorf("start the serving versions in a fork: %w", err)
 	}
-	before, err := probe.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
+	before, err := sample.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), sample.Paths)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *j
 	if err := r.deploying.submit(ctx, r.env, r.cc, &r.fork, spec); err != nil {
 		return nil, err
 	}
-	after, err := probe.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), paths)
+	after, err := sample.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), sample.Paths)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *j
 	if err != nil {
 		return nil, fmt.Errorf("get job %s: %w", r.deploying.jobID, err)
 	}
-	return rehearsal.NewReport(ended.GetJob(), paths, before, after), nil
+	return rehearsal.NewReport(ended.GetJob(), sample, before, after), nil
 }
 
 func (r *rehearser) makeFork(ctx context.Context, from string) error {

@@ -27,8 +27,8 @@ type baseline map[string]*appCheck
 
 // appCheck has what one app must do as before.
 type appCheck struct {
-	paths     []probe.Path // those that have not answered as before yet
-	count     int          // how many paths are compared
+	sample    *probe.Sample
+	paths     []probe.Path // those that are compared; Worse marks the ones that have not answered as before yet
 	hasPassed bool         // the HEALTHCHECK of the old image has passed
 
 	// The other fields are about the version after the update.
@@ -54,18 +54,21 @@ func takeBaseline(ctx context.Context, o *operation) (baseline, error) {
 	}
 	b := baseline{}
 	err = o.Stage("check", "", func() (_ string, err error) {
-		var paths []probe.Path
+		sample := &probe.Sample{}
 		if !o.Spec.GetRehearsal() {
-			paths, err = probe.FindPaths(ctx, o.Conn, o.AppRef(""))
+			sample, err = probe.TakeSample(ctx, o.Conn, o.AppRef(""))
 			if err != nil {
 				return "", fmt.Errorf("%w; to go on without comparing the versions, add -skip-checks", err)
 			}
 		}
+		if gap := sample.Gap(); gap != "" {
+			o.Printf("%s\n", gap)
+		}
 		var apps task.WaitGroup
 		for _, d := range serving {
-			c := &appCheck{}
+			c := &appCheck{sample: sample}
 			b[d.GetApp().GetApp()] = c
-			apps.Go(func() { c.measure(ctx, o.deployment(d), paths) })
+			apps.Go(func() { c.measure(ctx, o.deployment(d)) })
 		}
 		apps.Wait()
 		return "working now: " + b.count(), context.Cause(ctx)
@@ -77,8 +80,8 @@ func canBeChecked(d *deploymentpb.Deployment) bool {
 	return d.GetEntrypoint() && d.GetInstances() > 0 && !d.IsTask() && !d.IsOver()
 }
 
-// measure notes what works in a serving deployment. The paths are those of all apps.
-func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path) {
+// measure notes what works in a serving deployment.
+func (c *appCheck) measure(ctx context.Context, d deployment) {
 	if check, _ := imageCheckOf(ctx, d); check != nil {
 		err := runCheck(ctx, d, "", check.GetCommand(), check.Limit())
 		c.hasPassed = err == nil
@@ -86,13 +89,13 @@ func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path
 			d.Printf("The HEALTHCHECK of %s does not count, because it fails already: %v\n", d.row.GetApp().GetApp(), err)
 		}
 	}
-	own := slices.DeleteFunc(slices.Clone(paths), func(p probe.Path) bool { return p.App != d.row.GetApp().GetApp() })
-	statuses, _ := probe.Request(ctx, execpb.NewExecClient(d.Conn), d.AppRef(""), own) // It fails only when ctx ends.
-	for i, status := range statuses {
-		own[i].Before = status
-		if !probe.HasFailed(status) {
+	own := slices.DeleteFunc(slices.Clone(c.sample.Paths), func(p probe.Path) bool { return p.App != d.row.GetApp().GetApp() })
+	answers, _ := c.sample.Request(ctx, execpb.NewExecClient(d.Conn), d.AppRef(""), own) // It fails only when ctx ends.
+	for i, answer := range answers {
+		own[i].SetBefore(answer)
+		own[i].Worse = true
+		if !probe.HasFailed(answer.Status) {
 			c.paths = append(c.paths, own[i])
-			c.count++
 		}
 	}
 }
@@ -101,7 +104,7 @@ func (c *appCheck) measure(ctx context.Context, d deployment, paths []probe.Path
 func (b baseline) count() string {
 	paths, checks := 0, 0
 	for _, c := range b {
-		paths += c.count
+		paths += len(c.paths)
 		if c.hasPassed {
 			checks++
 		}
@@ -143,7 +146,6 @@ func (c *appCheck) turnTo(ctx context.Context, d deployment) {
 	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool {
 		return service.GetWorker() || (p.Port != 0 && !slices.Contains(service.GetExtraPorts(), p.Port))
 	})
-	c.count = len(c.paths)
 	c.deployment = d
 	c.crashes = map[string]int{}
 	c.clock = newSlowStart(d)
@@ -212,16 +214,13 @@ func (c *appCheck) look(ctx context.Context) {
 			c.image = nil
 		}
 	}
-	for i, status := range c.request(ctx) {
-		c.paths[i].After = status
-		if probe.IsUnavailable(status) {
-			c.isStarting = true
-			c.clock.allowed = max(c.clock.allowed, d.row.GetService().StartLimit())
-		}
+	c.request(ctx)
+	if slices.ContainsFunc(c.paths, func(p probe.Path) bool { return probe.IsUnavailable(p.After) }) {
+		c.isStarting = true
+		c.clock.allowed = max(c.clock.allowed, d.row.GetService().StartLimit())
 	}
-	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool { return !probe.IsWorse(p.After, p.Before) })
-	if len(c.paths) > 0 {
-		faults = append(faults, describeWorse(c.paths))
+	if objection := probe.Objection(c.paths); objection != "" {
+		faults = append(faults, objection)
 	}
 	fault := strings.Join(faults, ", and ")
 	if fault != "" && fault != c.fault && ctx.Err() == nil {
@@ -230,9 +229,9 @@ func (c *appCheck) look(ctx context.Context) {
 	c.fault = fault
 }
 
-// request returns the statuses of the paths. It gives up the paths of an app whose pages seem to wait for the hold, as
+// request repeats the paths that are worse. It gives up the paths of an app whose pages seem to wait for the hold, as
 // those of a frontend do that calls its API at the public URL.
-func (c *appCheck) request(ctx context.Context) []int {
+func (c *appCheck) request(ctx context.Context) {
 	d := c.deployment
 	limited := ctx
 	if c.namedHost != "" {
@@ -240,23 +239,12 @@ func (c *appCheck) request(ctx context.Context) []int {
 		limited, cancel = context.WithTimeout(ctx, urlGrace)
 		defer cancel()
 	}
-	statuses, err := probe.Request(limited, execpb.NewExecClient(d.Conn), d.AppRef(""), c.paths)
+	err := c.sample.Repeat(limited, execpb.NewExecClient(d.Conn), d.AppRef(""), c.paths)
 	if err != nil && ctx.Err() == nil {
 		d.Printf("Warning: the paths of %s are not compared, because it seems to wait for %s, which answers only after the hold.\n",
 			d.row.GetApp().GetApp(), c.namedHost)
 		c.paths = nil
-		c.count = 0
 	}
-	return statuses
-}
-
-func describeWorse(paths []probe.Path) string {
-	p := paths[0]
-	text := fmt.Sprintf("answers %s instead of %d at %s", probe.Describe(p.After), p.Before, p.URL)
-	if len(paths) > 1 {
-		text += fmt.Sprintf(" (and worse at %d more)", len(paths)-1)
-	}
-	return text
 }
 
 // hasCrashed reports whether an instance has exited since the last call. An app in a crash loop logs and writes too.

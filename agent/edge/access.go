@@ -157,11 +157,18 @@ func withoutTicket(from *url.URL) string {
 
 // removeOwnCookies removes Waypoint's own cookies from a request, so that no app sees them.
 func removeOwnCookies(header http.Header) {
-	lines := header["Cookie"]
-	if !strings.Contains(strings.Join(lines, ";"), "waypoint") {
-		return
+	if lines := withoutOwnCookies(header["Cookie"]); len(lines) > 0 {
+		header["Cookie"] = lines
+	} else {
+		delete(header, "Cookie")
 	}
-	delete(header, "Cookie")
+}
+
+// withoutOwnCookies returns the lines of a Cookie header that have cookies of the app, with only those.
+func withoutOwnCookies(lines []string) (kept []string) {
+	if !slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "waypoint") }) {
+		return lines
+	}
 	for _, line := range lines {
 		var rest []string
 		for part := range strings.SplitSeq(line, ";") {
@@ -171,7 +178,8 @@ func removeOwnCookies(header http.Header) {
 			}
 		}
 		if len(rest) > 0 {
-			header["Cookie"] = append(header["Cookie"], strings.Join(rest, "; "))
+			kept = append(kept, strings.Join(rest, "; "))
 		}
 	}
+	return kept
 }

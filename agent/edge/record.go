@@ -120,15 +120,15 @@ func (x *exchange) end(r *http.Request) {
 	x.route.log.Add(logged)
 }
 
-// hasCredentials reports whether a request may tell the app who its user is. The password of a whole site does not
-// count, because checkPassword has removed it.
+// hasCredentials reports whether a request has brought the app credentials of its own. The password of a whole site does not
+// count, because checkPassword has removed it, and nor does the cookie of Waypoint's login.
 func hasCredentials(r *http.Request) bool {
-	for _, name := range [...]string{"Cookie", "Authorization", "X-Api-Key", "X-Auth-Token"} {
+	for _, name := range [...]string{"Authorization", "X-Api-Key", "X-Auth-Token"} {
 		if r.Header[name] != nil {
 			return true
 		}
 	}
-	return false
+	return len(withoutOwnCookies(r.Header["Cookie"])) > 0
 }
 
 // clientAddr returns the IP address of a request's client, which is the last hop that is not a trusted proxy.

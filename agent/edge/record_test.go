@@ -105,6 +105,21 @@ func TestRequestsWithoutAnAnswerAreLogged(t *testing.T) {
 
 // With HTTP/2, a client can send a method that is not even text. Readers of the log get all
 // requests in messages, which must be text.
+func TestOnlyTheAppsOwnCredentialsCount(t *testing.T) {
+	for line, want := range map[string]bool{
+		"Accept: */*":                               false,
+		"Cookie: waypoint_access=x":                 false,
+		"Cookie: waypoint_access=x; session=y":      true,
+		"Cookie: __Host-waypoint-login=x; theme=no": true,
+		"Authorization: Bearer x":                   true,
+	} {
+		name, value, _ := strings.Cut(line, ": ")
+		if got := hasCredentials(&http.Request{Header: http.Header{name: {value}}}); got != want {
+			t.Errorf("%s: got %t", line, got)
+		}
+	}
+}
+
 func TestMethodsInTheLogAreText(t *testing.T) {
 	c := serving(t, says("here"))
 	request := httptest.NewRequest(http.MethodGet, "http://web.localhost/", nil)

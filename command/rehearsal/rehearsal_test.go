@@ -12,9 +12,15 @@ import (
 	"waypoint/runner/probe"
 )
 
+// reportOf is about one path with its statuses in production, and in the fork before and after the job.
+func reportOf(production, before, after int) *Report {
+	sample := &probe.Sample{Paths: []probe.Path{{Production: production}}, Requests: 1}
+	return NewReport(nil, sample, []probe.Answer{{Status: before}}, []probe.Answer{{Status: after}})
+}
+
 func TestReportSaysWhatStatusesDoNotShow(t *testing.T) {
 	var text strings.Builder
-	err := NewReport(nil, []probe.Path{{Production: 200}}, []int{200}, []int{200}).Write(&text)
+	err := reportOf(200, 200, 200).Write(&text)
 	if err != nil || !strings.Contains(text.String(), "1 of 1 path.\nOnly statuses were compared, and they do not show deleted rows") {
 		t.Errorf("got %q, %v", &text, err)
 	}
@@ -30,7 +36,7 @@ func TestWorseStatusFailsTheRehearsal(t *testing.T) {
 		{304, 302, 302}: "proves nothing",
 		{0, 500, 500}:   "proves nothing",
 	} {
-		err := NewReport(nil, []probe.Path{{Production: statuses[0]}}, statuses[1:2], statuses[2:]).Err()
+		err := reportOf(statuses[0], statuses[1], statuses[2]).Err()
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v: got %v, want %s", statuses, err, want)
 		}

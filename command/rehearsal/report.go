@@ -19,16 +19,18 @@ type Report struct {
 	// Seconds is how long the apps took to be deployed and released, with migrations and without builds.
 	Seconds float64      `json:"seconds"`
 	Paths   []probe.Path `json:"paths"`
+	// Gap says for display which requests of visitors were not repeated.
+	Gap string `json:"gap,omitempty"`
 }
 
-// NewReport compares the results of probe.Request before and after a job.
-func NewReport(job *jobpb.Job, paths []probe.Path, before, after []int) *Report {
-	r := &Report{Seconds: deployTime(job).Seconds(), Paths: slices.Clone(paths)}
+// NewReport compares the answers for a sample's paths before and after a job.
+func NewReport(job *jobpb.Job, sample *probe.Sample, before, after []probe.Answer) *Report {
+	r := &Report{Seconds: deployTime(job).Seconds(), Paths: slices.Clone(sample.Paths), Gap: sample.Gap()}
 	for i := range r.Paths {
-		r.Paths[i].Before = before[i]
-		r.Paths[i].After = after[i]
-		r.Paths[i].Worse = probe.IsWorse(after[i], before[i])
+		r.Paths[i].SetBefore(before[i])
+		r.Paths[i].SetAfter(after[i])
 	}
+	probe.Judge(r.Paths)
 	return r
 }
 
@@ -57,8 +59,8 @@ func (r *Report) Write(w io.Writer) error {
 	same := 0
 	for _, p := range r.Paths {
 		switch {
-		case p.Before != p.After:
-			fmt.Fprintf(w, "%s now answers %s instead of %s.\n", p.URL, probe.Describe(p.After), probe.Describe(p.Before))
+		case p.Before != p.After || p.HasMoved():
+			fmt.Fprintf(w, "%s now %s.\n", p.URL, p.Change())
 		case provesNothing(p):
 			fmt.Fprintf(w, "%s answers %s in the fork with both versions: it may need an outside service.\n",
 				p.URL, probe.Describe(p.Before))
@@ -69,6 +71,9 @@ func (r *Report) Write(w io.Writer) error {
 	took := amount.Took(time.Duration(r.Seconds * float64(time.Second)))
 	fmt.Fprintf(w, "Deploying takes %s, with migrations. Answering as before: %d of %s.\n",
 		took, same, amount.Count(len(r.Paths), "path"))
+	if r.Gap != "" {
+		fmt.Fprintln(w, r.Gap)
+	}
 	_, err := fmt.Fprintln(w, "Only statuses were compared, and they do not show deleted rows or files. "+
 		`To look at the data, deploy in a copy from "waypoint workspace fork".`)
 	return err
@@ -81,7 +86,7 @@ func (r *Report) Err() error {
 	switch {
 	case worse >= 0:
 		p := r.Paths[worse]
-		return errs.New(errs.Conflict, "the rehearsal has failed: %s now answers %s", p.URL, probe.Describe(p.After))
+		return errs.New(errs.Conflict, "the rehearsal has failed: %s now %s", p.URL, p.Change())
 	case len(r.Paths) > 0 && !slices.ContainsFunc(r.Paths, hasWorked):
 		return errs.New(errs.Conflict, "the rehearsal proves nothing, because no path works in the offline fork: "+
 			`for a copy that is online, use "waypoint workspace fork"`)

@@ -11,12 +11,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/internal/amount"
 	"waypoint/internal/resume"
 )
 
@@ -25,6 +28,8 @@ const (
 	maxPaths = 50
 	// recentRequests is how many requests of an app are read from each server.
 	recentRequests = 5000
+	// recentTime is how far back the history of the logs is read. It has the requests from before a server's restart.
+	recentTime = 7 * 24 * time.Hour
 )
 
 var (
@@ -39,15 +44,42 @@ type Path struct {
 	URL string `json:"url"`
 	// Port is the extra port of the app that the URL leads to, or 0.
 	Port uint32 `json:"port,omitempty"`
-	// Production is from the servers' logs. Before and After are from Request.
-	Production int  `json:"production"`
-	Before     int  `json:"before"`
-	After      int  `json:"after"`
-	Worse      bool `json:"worse"`
+	// Production is from the servers' logs. Before and After are those at the end of the redirects.
+	Production int `json:"production"`
+	Before     int `json:"before"`
+	After      int `json:"after"`
+	// EndBefore and EndAfter are as Answer.End.
+	EndBefore string `json:"endBefore,omitempty"`
+	EndAfter  string `json:"endAfter,omitempty"`
+	// Worse is set by Judge.
+	Worse bool `json:"worse"`
+
+	isDiverted bool // a temporary redirect has led to EndAfter
 }
 
-// FindPaths returns what anonymous visitors of a workspace have lately asked for most, and each app's own URL.
-func FindPaths(ctx context.Context, cc grpc.ClientConnInterface, workspace *apppb.Ref) ([]Path, error) {
+// Sample is what visitors of a workspace have lately asked for most, and each app's own URL.
+type Sample struct {
+	Paths []Path
+	// Requests counts the recent requests for pages, and Private those of them that had cookies or credentials of an app.
+	Requests, Private int
+
+	routes []route
+}
+
+// Gap says in a sentence how much of what visitors do is left out, or returns "".
+func (s *Sample) Gap() string {
+	switch {
+	case len(s.Paths) > 0 && s.Requests == 0:
+		return "No recent request is known, so only the start pages are compared."
+	case s.Private == 0:
+		return ""
+	}
+	return fmt.Sprintf("%d of %s had cookies or credentials of an app. These are not repeated, "+
+		"so pages behind an app's own login are not compared.", s.Private, amount.Count(s.Requests, "recent request"))
+}
+
+// TakeSample reads the logs of a workspace's requests.
+func TakeSample(ctx context.Context, cc grpc.ClientConnInterface, workspace *apppb.Ref) (*Sample, error) {
 	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: workspace})
 	if err != nil {
 		return nil, fmt.Errorf("look up the URLs: %w", err)
@@ -55,15 +87,34 @@ func FindPaths(ctx context.Context, cc grpc.ClientConnInterface, workspace *appp
 	apps := slices.DeleteFunc(status.GetApps(), func(app *deploymentpb.AppStatus) bool {
 		return len(app.GetUrls()) == 0 || app.GetReleased().GetInstances() == 0
 	})
-	paths := []Path{}
+	s := &Sample{Paths: []Path{}, routes: routesOf(apps...)}
 	for _, app := range apps[:min(len(apps), maxPaths)] {
 		requests, err := readRequests(ctx, logspb.NewLogsClient(cc), app)
 		if err != nil {
 			return nil, fmt.Errorf("read the requests of %s: %w", app.GetApp().GetApp(), err)
 		}
-		paths = append(paths, choose(app, requests, max(maxPaths/len(apps), 1))...)
+		s.Paths = append(s.Paths, choose(app, requests, max(maxPaths/len(apps), 1))...)
+		s.count(requests)
 	}
-	return paths, nil
+	return s, nil
+}
+
+func (s *Sample) count(requests []*logspb.Request) {
+	for _, r := range requests {
+		if !isServedPage(r) {
+			continue
+		}
+		s.Requests++
+		if r.GetHasCredentials() {
+			s.Private++
+		}
+	}
+}
+
+// isServedPage reports whether an app has answered a GET request without an error.
+func isServedPage(r *logspb.Request) bool {
+	isGood := r.GetStatus() >= http.StatusOK && r.GetStatus() < http.StatusBadRequest
+	return r.GetMethod() == http.MethodGet && r.GetInstanceId() != "" && isGood
 }
 
 func readRequests(ctx context.Context, api logspb.LogsClient, app *deploymentpb.AppStatus) ([]*logspb.Request, error) {
@@ -71,6 +122,7 @@ func readRequests(ctx context.Context, api logspb.LogsClient, app *deploymentpb.
 		App:          app.GetApp(),
 		DeploymentId: app.GetReleased().GetId(),
 		Tail:         recentRequests,
+		Since:        timestamppb.New(time.Now().Add(-recentTime)),
 		Sources:      []logspb.Source{logspb.Source_SOURCE_EDGE},
 	})
 	if err != nil {
@@ -94,10 +146,8 @@ func choose(app *deploymentpb.AppStatus, requests []*logspb.Request, limit int) 
 	counts := map[string]int{first: len(requests) + 1}
 	statuses := map[string]int{}
 	for _, r := range requests {
-		isAnonymous := r.GetMethod() == http.MethodGet && !r.GetHasCredentials()
-		isServed := r.GetInstanceId() != "" && r.GetStatus() >= http.StatusOK && r.GetStatus() < http.StatusBadRequest
 		target, err := url.ParseRequestURI(r.GetPath())
-		if err != nil || !isAnonymous || !isServed || !isRepeatable(target.Path) {
+		if err != nil || !isServedPage(r) || r.GetHasCredentials() || !isRepeatable(target.Path) {
 			continue
 		}
 		address := originOf(app.GetUrls(), r.GetHost()) + target.EscapedPath()
@@ -108,23 +158,37 @@ func choose(app *deploymentpb.AppStatus, requests []*logspb.Request, limit int) 
 		return cmp.Or(counts[b]-counts[a], strings.Compare(a, b))
 	})
 	var paths []Path
+	routes := routesOf(app)
 	for _, address := range ranked[:min(len(ranked), limit)] {
-		paths = append(paths, Path{
-			App: app.GetApp().GetApp(), URL: address, Port: portAt(app, address), Production: statuses[address],
-		})
+		port := findRoute(routes, address).port
+		paths = append(paths, Path{App: app.GetApp().GetApp(), URL: address, Port: port, Production: statuses[address]})
 	}
 	return paths
 }
 
-// portAt returns the extra port to which an address leads, or 0. The longest URL that it lies below decides.
-func portAt(app *deploymentpb.AppStatus, address string) uint32 {
-	longest := ""
-	for _, base := range app.GetUrls() {
-		if len(base) > len(longest) && strings.HasPrefix(address+"/", strings.TrimSuffix(base, "/")+"/") {
-			longest = base
+// route leads the addresses below a URL to a port of an app. The port is 0 unless it is an extra one.
+type route struct {
+	base, app string
+	port      uint32
+}
+
+func routesOf(apps ...*deploymentpb.AppStatus) (routes []route) {
+	for _, app := range apps {
+		for _, base := range app.GetUrls() {
+			routes = append(routes, route{base, app.GetApp().GetApp(), app.GetUrlPorts()[base]})
 		}
 	}
-	return app.GetUrlPorts()[longest]
+	return routes
+}
+
+// findRoute returns the route with the longest URL that an address lies below, or the zero value.
+func findRoute(routes []route, address string) (found route) {
+	for _, r := range routes {
+		if len(r.base) > len(found.base) && strings.HasPrefix(address+"/", strings.TrimSuffix(r.base, "/")+"/") {
+			found = r
+		}
+	}
+	return found
 }
 
 // originOf returns the scheme, host and port of the URL with a host, or else those of the first URL.

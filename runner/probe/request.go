@@ -1,10 +1,14 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"waypoint/api/apppb"
@@ -15,40 +19,108 @@ import (
 
 // With maxPaths, these limits end a round of requests before the leader takes a rehearsal's fork for abandoned.
 const (
-	requestTimeout   = 15 * time.Second
+	requestTimeout   = 15 * time.Second // for a path with all its redirects
 	parallelRequests = 4
+	maxRedirects     = 5
 )
 
-// Request requests the paths from the apps of a workspace, and returns the status for each, or 0 without an answer.
-func Request(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) ([]int, error) {
-	statuses := make([]int, len(paths))
+// Answer is where the request for a path has ended.
+type Answer struct {
+	Status int // 0 if there was no answer
+	// End is the URL to which redirects have led, without its query. It is empty without a redirect, and secretEnd for a URL
+	// that may have a token.
+	End        string
+	IsDiverted bool // one of the redirects was temporary
+}
+
+const secretEnd = "a page with a token in its path"
+
+// Request requests some of the sample's paths from the apps of a workspace, which may be a fork.
+func (s *Sample) Request(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) ([]Answer, error) {
+	send := func(ctx context.Context, to route, address *url.URL) (int, string) {
+		app := &apppb.Ref{Project: workspace.GetProject(), App: to.app, Workspace: workspace.GetWorkspace()}
+		return get(ctx, api, &execpb.ForwardOpen{App: app, Port: to.port}, address)
+	}
+	answers := make([]Answer, len(paths))
 	slots := make(chan struct{}, parallelRequests)
 	var requests task.WaitGroup
 	for i, p := range paths {
 		slots <- struct{}{}
 		requests.Go(func() {
 			defer func() { <-slots }()
-			app := &apppb.Ref{Project: workspace.GetProject(), App: p.App, Workspace: workspace.GetWorkspace()}
-			statuses[i] = statusOf(ctx, api, app, p)
+			answers[i] = s.follow(ctx, send, p)
 		})
 	}
 	requests.Wait()
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("request the paths: %w", context.Cause(ctx))
 	}
-	return statuses, nil
+	return answers, nil
 }
 
-// statusOf sends an instance the request that a server would send for a URL. The URL's host is only a header, and
-// redirects are not followed, so nothing reaches another workspace.
-func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, p Path) int {
-	var forwarding task.WaitGroup
-	defer forwarding.Wait()
+// Repeat requests those of the paths that are worse, records the answers as those of the new version, and judges all paths.
+func (s *Sample) Repeat(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) error {
+	worse := slices.DeleteFunc(slices.Clone(paths), func(p Path) bool { return !p.Worse })
+	answers, err := s.Request(ctx, api, workspace, worse)
+	if err != nil {
+		return err
+	}
+	for i := range paths {
+		if paths[i].Worse {
+			paths[i].SetAfter(answers[0])
+			answers = answers[1:]
+		}
+	}
+	Judge(paths)
+	return nil
+}
+
+// sender makes one request, and returns the status and the header Location of its answer.
+type sender func(ctx context.Context, to route, address *url.URL) (status int, location string)
+
+// follow requests a path, and follows its redirects while they stay on its host.
+func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.URL, nil)
+	address, err := url.Parse(p.URL)
 	if err != nil {
-		return 0
+		return answer
+	}
+	to := route{app: p.App, port: p.Port}
+	for redirects := 0; ; redirects++ {
+		var location string
+		answer.Status, location = send(ctx, to, address)
+		next, err := address.Parse(location)
+		isRedirect := class(answer.Status) == class(http.StatusFound) && location != "" && err == nil
+		if !isRedirect || !strings.EqualFold(next.Hostname(), address.Hostname()) || redirects == maxRedirects {
+			return answer
+		}
+		// Behind a proxy, many apps name the wrong scheme or port. The host's own are those that a visitor ends up with.
+		address = &url.URL{Scheme: address.Scheme, Host: address.Host, Path: next.Path, RawPath: next.RawPath, RawQuery: next.RawQuery}
+		end := address.Scheme + "://" + address.Host + cmp.Or(address.EscapedPath(), "/")
+		to = findRoute(s.routes, end)
+		if to.app == "" { // Another project has this path of the host.
+			return answer
+		}
+		answer.End = end
+		if !isRepeatable(cmp.Or(address.Path, "/")) {
+			answer.End = secretEnd
+		}
+		isPermanent := answer.Status == http.StatusMovedPermanently || answer.Status == http.StatusPermanentRedirect
+		answer.IsDiverted = answer.IsDiverted || !isPermanent
+	}
+}
+
+// get sends an instance the request that a server would send for a URL, without any cookie or identity. The URL's host is only a
+// header, so nothing reaches another workspace.
+func get(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpen, address *url.URL) (status int, location string) {
+	var forwarding task.WaitGroup
+	defer forwarding.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
+	if err != nil {
+		return 0, ""
 	}
 	req.Header.Set("Accept", "text/html,*/*;q=0.8")
 	req.Header.Set("User-Agent", "waypoint-rehearsal")
@@ -58,7 +130,6 @@ func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, p Path
 	req.URL.Scheme = "http"
 
 	near, far := net.Pipe()
-	open := &execpb.ForwardOpen{App: app, Port: p.Port}
 	forwarding.Go(func() { _ = exec.Forward(ctx, api, open, far) }) // The request fails with it.
 	transport := &http.Transport{
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return near, nil },
@@ -66,8 +137,8 @@ func statusOf(ctx context.Context, api execpb.ExecClient, app *apppb.Ref, p Path
 	}
 	answer, err := transport.RoundTrip(req)
 	if err != nil {
-		return 0
+		return 0, ""
 	}
 	defer answer.Body.Close()
-	return answer.StatusCode
+	return answer.StatusCode, answer.Header.Get("Location")
 }

@@ -16,8 +16,7 @@ func IsUnavailable(status int) bool {
 	return status == 0 || (status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout)
 }
 
-// class orders statuses from good to bad. A new redirect is bad, because apps that miss their data redirect to their
-// installers.
+// class orders statuses from good to bad. A redirect is one that could not be followed.
 func class(status int) int {
 	switch status {
 	case 0:

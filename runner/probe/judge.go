@@ -1,0 +1,75 @@
+package probe
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// manyPages is how many pages must newly end at one page for an objection, also if most others are as before.
+const manyPages = 3
+
+// SetBefore records the answer of the serving version.
+func (p *Path) SetBefore(a Answer) { p.Before, p.EndBefore = a.Status, a.End }
+
+// SetAfter records the answer of the new version.
+func (p *Path) SetAfter(a Answer) { p.After, p.EndAfter, p.isDiverted = a.Status, a.End, a.IsDiverted }
+
+func (p Path) pageBefore() string { return cmp.Or(p.EndBefore, p.URL) }
+func (p Path) pageAfter() string  { return cmp.Or(p.EndAfter, p.URL) }
+
+// HasMoved reports whether a redirect now leads the path to another page than before.
+func (p Path) HasMoved() bool { return p.EndAfter != "" && p.pageAfter() != p.pageBefore() }
+
+// Judge sets Worse for the paths whose status is worse, and for those that newly end at a page where many do. An app that
+// misses its data sends all visitors to its installer, by a temporary redirect.
+func Judge(paths []Path) {
+	for i, p := range paths {
+		paths[i].Worse = IsWorse(p.After, p.Before) || (hasWorked(p) && p.HasMoved() && isFunnel(paths, p))
+	}
+}
+
+func hasWorked(p Path) bool { return class(p.Before) == class(http.StatusOK) }
+
+// isFunnel reports whether many of an app's pages, or most by a temporary redirect, newly end where a path does.
+func isFunnel(paths []Path, at Path) bool {
+	all, moved := map[string]bool{}, map[string]bool{}
+	isDiverted := false
+	for _, p := range paths {
+		if p.App != at.App || !hasWorked(p) {
+			continue
+		}
+		all[p.pageBefore()] = true
+		if p.HasMoved() && p.pageAfter() == at.pageAfter() {
+			moved[p.pageBefore()] = true
+			isDiverted = isDiverted || p.isDiverted
+		}
+	}
+	return len(moved) >= manyPages || (isDiverted && 2*len(moved) > len(all))
+}
+
+// Change says how the answer differs from the one before, such as "answers 500 instead of 200".
+func (p Path) Change() string {
+	statuses := fmt.Sprintf("answers %s instead of %s", Describe(p.After), Describe(p.Before))
+	switch {
+	case !p.HasMoved():
+		return statuses
+	case p.After == p.Before:
+		return "redirects to " + p.EndAfter
+	}
+	return "redirects to " + p.EndAfter + " and " + statuses
+}
+
+// Objection describes the paths that Judge has found worse, or returns "".
+func Objection(paths []Path) string {
+	worse := slices.DeleteFunc(slices.Clone(paths), func(p Path) bool { return !p.Worse })
+	if len(worse) == 0 {
+		return ""
+	}
+	text := worse[0].Change() + " at " + worse[0].URL
+	if len(worse) > 1 {
+		text += fmt.Sprintf(" (and worse at %d more)", len(worse)-1)
+	}
+	return text
+}
