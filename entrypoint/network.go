@@ -128,7 +128,7 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 // beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see grantFiles), "--fresh-hosts"
 // (see hosts.CheckFresh), "--hold LIMIT DELAY" (see hold), and "--copy FROM TO" and "--clone FROM TO" (see package
 // copytree). The entrypoint itself starts the two helpers of package sidecar. The helpers in volume.go are for
-// "waypoint volume cp". Runners run "--written-within AGE" (see package written) inside an instance.
+// "waypoint volume cp". Runners run "--written-within AGE" (see package written) and "--census" inside an instance.
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":
@@ -155,6 +155,8 @@ func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 		return true, swapFiles(args[1], args[2], args[3], args[4] != "")
 	case len(args) == 2 && args[0] == "--written-within":
 		return true, written.Check(ctx, args[1])
+	case len(args) == 1 && args[0] == "--census":
+		return true, printCensus()
 	case len(args) == 3 && args[0] == "--hold":
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 		defer stop()

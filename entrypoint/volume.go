@@ -1,11 +1,13 @@
 package entrypoint
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"os"
 
 	"waypoint/entrypoint/copytree"
+	"waypoint/internal/census"
 	"waypoint/internal/filetree"
 )
 
@@ -62,4 +64,14 @@ func overwrite(from, to string) error {
 		return err
 	}
 	return target.Sync()
+}
+
+// printCensus prints what package census counts in the volumes of this container.
+func printCensus() error {
+	volumes, err := census.Volumes()
+	out := bufio.NewWriter(os.Stdout)
+	for _, v := range volumes {
+		census.Count(v, func(item census.Item) { _ = item.Encode(out) }) // Flush returns the error.
+	}
+	return errors.Join(err, out.Flush())
 }

@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/clock"
 	"waypoint/internal/task"
+	"waypoint/runner/datacheck"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -175,9 +176,13 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 	}
 }
 
-// rehearseApps deploys apps in the fork of a rehearsal, and verifies them as an atomic update would.
+// rehearseApps deploys apps in the fork of a rehearsal, and verifies them as an atomic update would. It also compares the data.
 func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
 	before, err := takeBaseline(ctx, p.operation)
+	if err != nil {
+		return err
+	}
+	data, err := datacheck.Take(ctx, p.Job)
 	if err != nil {
 		return err
 	}
@@ -187,7 +192,10 @@ func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 	if err := before.compare(ctx, p.operation); err != nil {
 		return err
 	}
-	return p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) })
+	if err := p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) }); err != nil {
+		return err
+	}
+	return data.Compare(ctx)
 }
 
 // hasRisen reports whether a counter is higher than it was before.

@@ -11,6 +11,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/datacheck"
 	"waypoint/runner/probe"
 )
 
@@ -21,6 +22,8 @@ type Report struct {
 	Paths   []probe.Path `json:"paths"`
 	// Gap says for display which requests of visitors were not repeated.
 	Gap string `json:"gap,omitempty"`
+	// Data says for display which files and rows were compared. It is empty if the job has not compared any.
+	Data string `json:"data,omitempty"`
 }
 
 // NewReport compares the answers for a sample's paths before and after a job.
@@ -31,6 +34,11 @@ func NewReport(job *jobpb.Job, sample *probe.Sample, before, after []probe.Answe
 		r.Paths[i].SetAfter(after[i])
 	}
 	probe.Judge(r.Paths)
+	for _, stage := range job.GetStages() {
+		if stage.GetName() == datacheck.CompareStage {
+			r.Data = stage.GetMessage()
+		}
+	}
 	return r
 }
 
@@ -73,6 +81,10 @@ func (r *Report) Write(w io.Writer) error {
 		took, same, amount.Count(len(r.Paths), "path"))
 	if r.Gap != "" {
 		fmt.Fprintln(w, r.Gap)
+	}
+	if r.Data != "" {
+		_, err := fmt.Fprintf(w, "Files and rows: %s.\n", r.Data)
+		return err
 	}
 	_, err := fmt.Fprintln(w, "Only statuses were compared, and they do not show deleted rows or files. "+
 		`To look at the data, deploy in a copy from "waypoint workspace fork".`)

@@ -5,12 +5,12 @@ package written
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
+
+	"waypoint/internal/census"
 )
 
 // searchLimit ends the search in large volumes. It goes level by level, because databases lie near the top.
@@ -23,35 +23,20 @@ func Check(ctx context.Context, age string) error {
 		return err
 	}
 	since := time.Now().Add(-within)
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounted, err := census.Volumes()
 	if err != nil {
-		return fmt.Errorf("list the volumes: %w", err)
+		return err
+	}
+	var paths []string
+	for _, v := range mounted {
+		paths = append(paths, v.Path)
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
-	if !hasChanged(ctx, volumes(string(mounts)), since) {
+	if !hasChanged(ctx, paths, since) {
 		return errors.New("no file has changed")
 	}
 	return nil
-}
-
-// volumes returns the paths of the writable mounts that keep data. The table has the format of proc_pid_mountinfo(5).
-func volumes(table string) (paths []string) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 6 {
-			continue
-		}
-		root, path, options := fields[3], fields[4], fields[5]
-		isScratch := root == "/" && strings.Contains(line, " - tmpfs ") // A volume is only a part of its file system.
-		top, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
-		isSystem := slices.Contains([]string{"", "dev", "proc", "run", "sys", "tmp"}, top)
-		if !isSystem && !isScratch && strings.HasPrefix(options, "rw") {
-			paths = append(paths, unescape.Replace(path))
-		}
-	}
-	return paths
 }
 
 // hasChanged reports whether something below the directories was modified since a time. It follows no links.

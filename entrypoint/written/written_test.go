@@ -4,25 +4,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"waypoint/test/must"
 )
-
-func TestOnlyWritableVolumesAreSearched(t *testing.T) {
-	const table = `1 0 0:1 / / rw,relatime - overlay overlay rw
-2 1 0:2 / /proc rw - proc proc rw
-3 1 8:0 /volumes/a /my\040data rw,noatime shared:1 - btrfs /dev/sda rw
-4 1 8:1 /films /media ro - ext4 /dev/sdb rw
-5 1 0:3 / /cache rw - tmpfs tmpfs rw
-6 1 0:4 /volumes/b /runtime rw - tmpfs tmpfs rw
-`
-	if got := volumes(table); !slices.Equal(got, []string{"/my data", "/runtime"}) {
-		t.Errorf("got %q", got)
-	}
-}
 
 func TestOnlyRecentChangesOfDataCount(t *testing.T) {
 	now := time.Now()

@@ -44,6 +44,17 @@ func TestRehearsalRemovesItsForkHoweverItEnds(t *testing.T) {
 	}
 }
 
+func TestRehearsalFindsDeletedUploads(t *testing.T) {
+	dockerd.Need(t)
+	s := newStall(t, startForContainers(t))
+	s.sees(true, "", "exec", "--", "sh", "-c", "cd /data; mkdir uploads cache; for i in $(seq 40); do date | tee cache/$i >uploads/$i; done")
+	s.sees(true, "no large loss among 43 files", "up", "-rehearse", "-var=migration=cd /data; rm -r cache; mv uploads media")
+	const deletes = "-var=migration=rm /data/uploads/*"
+	s.sees(false, "directory /data/uploads of web has 0 files instead of 40", "up", "-rehearse", deletes)
+	s.sees(true, "Only statuses were compared", "up", "-rehearse", "-skip-checks", deletes)
+	s.isUntouched()
+}
+
 func TestRehearsalFindsWorkerThatCrashesOnceItIsReady(t *testing.T) {
 	u := newTagUser(t, "worker", "")
 	const text = `{name: worker, services: {store: {image: %q, restart: always,

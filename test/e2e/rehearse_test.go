@@ -119,6 +119,9 @@ func TestRehearsalFindsBrokenPage(t *testing.T) {
 	if !strings.Contains(out, "as before: 2 of 3 paths") || strings.Contains(out, "HOOKED") {
 		t.Error("want the same answers for / and /about, no request for /account, and no hook")
 	}
+	if !strings.Contains(out, "Files and rows: no large loss among 3 files") {
+		t.Error("want a count of the volume's files")
+	}
 	if requests := s.sees(true, "", "logs", "-source=edge"); strings.Count(requests, "/cart") != 1 {
 		t.Error("a request has reached production")
 	}
