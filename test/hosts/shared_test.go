@@ -19,6 +19,7 @@ func TestAFailedUpdateChangesNothing(t *testing.T) {
 	for _, deploy := range trials.Draw(t, 1, []func(*Lab) versionedSite{deployVersionedWordPress, deployVersionedGuestbook}) {
 		s := deploy(l)
 		subtest(l, s.project+" is updated", s.update)
+		subtest(l, s.project+" has its data counted", s.countInRehearsal)
 		subtest(l, s.project+" fails its rehearsal", s.failRehearsal)
 		subtest(l, s.project+" fails atomically", s.failAtomically)
 		subtest(l, s.project+" is rolled back", s.failAndRollBack)

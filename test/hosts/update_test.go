@@ -110,6 +110,14 @@ func (s versionedSite) update(l *Lab) {
 	verify()
 }
 
+func (s versionedSite) countInRehearsal(l *Lab) {
+	printed := upIn(l, s.project, s.good(), "-rehearse")
+	counted := regexp.MustCompile(`Files and rows: no large loss among [1-9]\d* files? and [1-9]\d* rows?\.`)
+	if !counted.MatchString(printed) {
+		l.t.Error("the rehearsal must count all files and rows")
+	}
+}
+
 func (s versionedSite) failRehearsal(l *Lab) {
 	s.failures = nil
 	verify := visitAll(l, s.site)
