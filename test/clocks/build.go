@@ -34,6 +34,13 @@ type Edit struct {
 	Old, New string
 }
 
+const installer = `package main
+
+import "waypoint/test/clocks/shifted"
+
+func init() { shifted.Install() }
+`
+
 // sinceBoot is needed because the cluster's time asks the kernel directly.
 const sinceBoot = `package consensus
 
@@ -51,7 +58,7 @@ func Build(t testing.TB, dir string, edits []Edit, programs ...string) {
 	root := run(t, exec.CommandContext(t.Context(), "go", "list", "-m", "-f={{.Dir}}"))
 	sources := map[string]string{"cluster/consensus/sinceboot.go": sinceBoot}
 	for _, program := range programs {
-		sources[program+"/shifted.go"] = "package main\n\nimport _ \"waypoint/test/clocks/shifted\"\n"
+		sources[program+"/shifted.go"] = installer
 	}
 	for _, edit := range edits {
 		sources[edit.File] = edited(t, root, sources[edit.File], edit)

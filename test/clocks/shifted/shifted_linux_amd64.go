@@ -6,22 +6,16 @@ import (
 	"slices"
 	"syscall"
 	"time"
-	"unsafe"
 )
 
-// The assembly code uses these variables.
-var (
-	offsets  unsafe.Pointer // two numbers of seconds, to add to the wall clock and to the monotonic clock
-	original uintptr        //nolint:unused // the kernel's clock_gettime
-)
-
-// install replaces the runtime's clock_gettime.
-func install()
+// redirect replaces the runtime's clock_gettime. The offsets are two numbers of seconds, for the wall clock and the monotonic one.
+func redirect(offsets *byte)
 
 // pairSize is the size of the offsets for one kind of process. The file has one pair for commands, and one for daemons.
 const pairSize = 16
 
-func init() {
+// Install must be called before the program looks at a clock.
+func Install() {
 	file, err := os.Open(cmp.Or(os.Getenv("SHIFTED_CLOCK"), "/.clock/offsets"))
 	if err != nil {
 		return // This process has the real time.
@@ -31,12 +25,12 @@ func init() {
 	if err != nil {
 		panic(err)
 	}
-	offsets = unsafe.Pointer(&pairs[0])
-	if isDaemon(os.Args) {
-		offsets = unsafe.Pointer(&pairs[pairSize])
-		go stayAwake()
+	if !isDaemon(os.Args) {
+		redirect(&pairs[0])
+		return
 	}
-	install()
+	redirect(&pairs[pairSize])
+	go stayAwake()
 }
 
 // isDaemon reports whether the arguments are those of a server, a runner or a machine service.

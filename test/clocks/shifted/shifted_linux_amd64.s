@@ -1,9 +1,14 @@
 #include "textflag.h"
 
-// func install()
-TEXT ·install(SB),NOSPLIT,$0-0
+GLOBL offsets<>(SB), NOPTR, $8
+GLOBL original<>(SB), NOPTR, $8 // the kernel's clock_gettime
+
+// func redirect(offsets *byte)
+TEXT ·redirect(SB),NOSPLIT,$0-8
+	MOVQ	offsets+0(FP), AX
+	MOVQ	AX, offsets<>(SB)
 	MOVQ	runtime·vdsoClockgettimeSym(SB), AX
-	MOVQ	AX, ·original(SB)
+	MOVQ	AX, original<>(SB)
 	LEAQ	clockGettime<>(SB), AX
 	MOVQ	AX, runtime·vdsoClockgettimeSym(SB)
 	RET
@@ -13,12 +18,12 @@ TEXT clockGettime<>(SB),NOSPLIT|NOFRAME,$0-0
 	PUSHQ	DI
 	PUSHQ	SI
 	PUSHQ	SI // to keep the stack aligned
-	MOVQ	·original(SB), AX
+	MOVQ	original<>(SB), AX
 	CALL	AX
 	POPQ	SI
 	POPQ	SI
 	POPQ	DI
-	MOVQ	·offsets(SB), CX
+	MOVQ	offsets<>(SB), CX
 	MOVQ	(CX)(DI*8), CX
 	ADDQ	CX, (SI)
 	RET
