@@ -101,6 +101,11 @@ func isRecorded(e *State, s *runnerpb.Swarm) bool {
 	return slices.Equal(e.Managers, s.GetManagers()) && bytes.Equal(hash[:], s.GetJoinTokenHash())
 }
 
+// hasSuccessor reports whether a node will never return, because its machine has joined the swarm again.
+func hasSuccessor(n Node, nodes []Node) bool {
+	return !n.Ready && slices.ContainsFunc(nodes, func(other Node) bool { return other.Ready && other.Host == n.Host })
+}
+
 // balance chooses the managers. The swarm gets as many managers as the cluster has servers, rounded down to an odd
 // number, because an even number of managers survives no more failures. A manager that has been down for long is
 // demoted if that makes the quorum smaller, or after another node has taken its place. It stays in the swarm, so it is

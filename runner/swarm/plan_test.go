@@ -68,6 +68,16 @@ func TestBalance(t *testing.T) {
 	}
 }
 
+func TestANodeIsLostOnceItsMachineHasJoinedAgain(t *testing.T) {
+	former, rebooting, successor := Node{Host: "c", Manager: true}, Node{Host: "b", Manager: true}, Node{Host: "c", Ready: true}
+	all := []Node{former, rebooting, successor}
+	for node, want := range map[Node]bool{former: true, rebooting: false, successor: false} {
+		if got := hasSuccessor(node, all); got != want {
+			t.Errorf("%+v: got %t", node, got)
+		}
+	}
+}
+
 func TestNextStep(t *testing.T) {
 	hash := sha256.Sum256([]byte("token"))
 	known := &runnerpb.Swarm{Id: "S", Managers: []string{"a:2377", "b:2377"}, JoinTokenHash: hash[:]}

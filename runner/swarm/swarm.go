@@ -145,7 +145,7 @@ func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, err
 	m.noteDown(thisEngine, state.Problem != "")
 	longDown := map[string]bool{}
 	for _, node := range state.Nodes {
-		longDown[node.ID] = m.noteDown(node.ID, !node.Ready) > rebootTime
+		longDown[node.ID] = m.noteDown(node.ID, !node.Ready) > rebootTime || hasSuccessor(node, state.Nodes)
 	}
 	return view{
 		engine:       state,
