@@ -3,9 +3,11 @@
 package hosts
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/test/harness"
 )
@@ -54,7 +56,15 @@ func expireAndRecover(l *Lab, live *site, names ...string) {
 		l.Until(recovery, func() error { return l.wantOutput(advice, "status") })
 	}
 	wantAll(l.t, l.Waypoint("machine", "recover", approve, "root@a"), "The swarm is repaired")
-	l.wantWhole("a", "b", "c")
+	l.Until(recovery, func() error { return l.wantOutput(`^\+ .* 3 of 3 members`, "database", "status") })
+	l.Until(time.Minute, func() error {
+		// The swarm goes on listing the former node of a machine that has joined again.
+		managers, err := l.Machine("a").Try(`docker node ls --filter=role=manager --format='{{.Hostname}} {{.Status}}' | sort | xargs`)
+		if err == nil && managers != "a Ready b Ready c Ready" {
+			err = fmt.Errorf("the swarm's managers are: %s", managers)
+		}
+		return err
+	})
 	live.wantAll(l)
 	visitAll(l, live)()
 	entries, err := l.Get(l.URL + "entries")
@@ -65,7 +75,8 @@ func expireAndRecover(l *Lab, live *site, names ...string) {
 }
 
 // traces prints what an uninstall must not leave.
-const traces = `getent passwd | grep waypoint; getent group | grep waypoint; findmnt | grep waypoint; nft list tables | grep waypoint
+const traces = `getent passwd | grep waypoint; getent group | grep waypoint; findmnt --output=TARGET | grep waypoint
+	nft list tables | grep waypoint; docker volume ls --quiet | grep ^waypoint-
 	ip link | grep waypoint; docker ps --all --quiet; losetup --associated /var/lib/waypoint-volumes/store.img
 	find /usr/local /etc/systemd /etc/apt -name '*waypoint*'; true`
 
@@ -76,7 +87,8 @@ func uninstallAll(l *Lab, live *site) {
 	for range 2 {
 		l.Waypoint("machine", "uninstall", "-delete-data", approve, "root@c")
 	}
-	if left := l.Machine("c").Run(traces + "; docker volume ls --quiet; find /var/lib /etc -maxdepth 1 -name '*waypoint*'"); left != "" {
+	const data = `; docker volume ls --quiet | grep 'guestbook\|notes'; find /var/lib /etc -maxdepth 1 -name '*waypoint*'`
+	if left := l.Machine("c").Run(traces + data); left != "" {
 		l.t.Errorf("machine c still has\n%s", left)
 	}
 	live.wantAll(l)

@@ -20,6 +20,11 @@ for rules in /etc/iptables/rules.v4 /etc/sysconfig/iptables; do
 	if grep -qs waypoint0 $rules; then sed -i --follow-symlinks '/^-A INPUT -i waypoint0 -j ACCEPT$/d' $rules; fi
 done
 
+# These have no data of users.
+if command -v docker >/dev/null; then
+	docker volume rm --force waypoint-servers waypoint-sockets waypoint-backup-cache >/dev/null 2>&1 || true
+fi
+
 data="/etc/waypoint /var/lib/waypoint /var/lib/waypoint-archives /var/lib/waypoint-runner $store"
 if $delete; then
 	if command -v docker >/dev/null; then
