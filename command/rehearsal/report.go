@@ -56,11 +56,6 @@ func deployTime(job *jobpb.Job) (total time.Duration) {
 	return total
 }
 
-// provesNothing reports whether the serving version has already done worse in the fork than in production.
-func provesNothing(p probe.Path) bool {
-	return probe.HasFailed(p.Before) || probe.IsWorse(p.Before, p.Production)
-}
-
 // Write prints the report for people.
 func (r *Report) Write(w io.Writer) error {
 	w = output.Escaping(w)
@@ -69,7 +64,7 @@ func (r *Report) Write(w io.Writer) error {
 		switch {
 		case p.Before != p.After || p.HasMoved():
 			fmt.Fprintf(w, "%s now %s.\n", p.URL, p.Change())
-		case provesNothing(p):
+		case p.ProvesNothing():
 			fmt.Fprintf(w, "%s answers %s in the fork with both versions: it may need an outside service.\n",
 				p.URL, probe.Describe(p.Before))
 		default:
@@ -93,7 +88,7 @@ func (r *Report) Write(w io.Writer) error {
 
 // Err returns an error of kind Conflict if a status has become worse, or if no path has worked with either version.
 func (r *Report) Err() error {
-	hasWorked := func(p probe.Path) bool { return !provesNothing(p) || probe.IsWorse(p.Before, p.After) }
+	hasWorked := func(p probe.Path) bool { return !p.ProvesNothing() || probe.IsWorse(p.Before, p.After) }
 	worse := slices.IndexFunc(r.Paths, func(p probe.Path) bool { return p.Worse })
 	switch {
 	case worse >= 0:

@@ -22,6 +22,8 @@ const (
 	Folded Kind = "folded"
 	// Table has the rows of a table.
 	Table Kind = "table"
+	// DisposableTable is one whose rows may go. It counts only as a place to which other rows have moved.
+	DisposableTable Kind = "disposable-table"
 	// Server is the data directory of the database server in Title, whose files say nothing about its rows.
 	Server Kind = "server"
 	// Uncounted stands for all items whose keys begin with its own. Its Title also has the reason.
@@ -81,4 +83,12 @@ func IsDisposable(name string) bool {
 	known := strings.Fields(disposableWords)
 	words := strings.FieldsFunc(spaced.String(), func(r rune) bool { return !unicode.IsLetter(r) })
 	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(known, strings.TrimSuffix(word, "s")) })
+}
+
+// KindOfTable returns Table or DisposableTable.
+func KindOfTable(name string) Kind {
+	if IsDisposable(name) {
+		return DisposableTable
+	}
+	return Table
 }

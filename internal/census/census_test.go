@@ -59,11 +59,14 @@ func lossesBy(t *testing.T, setup, change string) string {
 
 func TestLargeLossesOfFilesAreNamed(t *testing.T) {
 	const setup = `fill uploads/2026 40; fill uploads/2027 20; fill "my avatars" 100; fill page-cache 200; fill vendor 50 php
-		mkdir films; truncate -s 9M films/one.mp4; fill pg/base 30; mkdir pg/global; touch pg/global/pg_control`
+		mkdir films; truncate -s 9M films/one.mp4; truncate -s 900M films/cache.bin
+		 fill pg/base 30; mkdir pg/global; touch pg/global/pg_control`
 	for change, want := range map[string]string{
 		"true": "",
-		"rm -r page-cache vendor pg/base; rm uploads/2026/1?.jpg": "",
-		"mv uploads media": "",
+		"rm -r page-cache vendor pg/base; rm uploads/2026/1?.jpg":            "",
+		"mkdir a b; mv uploads/2026 a; mv uploads/2027/* b; echo 2 >VERSION": "",
+		"rm films/cache.bin": "",
+		"mv uploads media":   "",
 		"mkdir -p storage/app/public; mv uploads storage/app/public":                       "",
 		"mv uploads/2026/* films":                                                          "",
 		"for i in $(seq 40); do mkdir uploads/$i; mv uploads/2026/$i.jpg uploads/$i; done": "",
@@ -87,6 +90,7 @@ func TestLargeLossesOfRowsAreNamed(t *testing.T) {
 	const lostOrders = "table orders in /data/shop.db has 0 rows instead of 471"
 	for change, want := range map[string]string{
 		"DELETE FROM UserSessions; DELETE FROM orders WHERE id < 100; VACUUM":                                                              "",
+		"ALTER TABLE orders RENAME TO order_log":                                                                                           "",
 		"ALTER TABLE orders RENAME TO purchases":                                                                                           "",
 		"INSERT INTO users SELECT * FROM orders; DROP TABLE orders":                                                                        "",
 		"CREATE TABLE things AS SELECT * FROM users UNION ALL SELECT * FROM orders; DROP TABLE users; DROP TABLE orders":                   "",

@@ -19,13 +19,16 @@ const (
 	// listBatch bounds the memory for a directory with many entries.
 	listBatch = 1000
 	// programExtensions are those of files that do not count. Some apps keep their program in a volume, and replace it.
-	programExtensions = ".php .js .mjs .cjs .ts .map .css .scss .vue .twig .py .pyc .rb .mo .po .jar .so .log .pid .lock"
+	programExtensions = ".php .js .mjs .cjs .ts .map .css .scss .vue .twig .py .pyc .rb .mo .po .jar .so .pid"
 )
 
 // Count reports the items of a volume. It follows no links.
 func Count(v Volume, report func(Item)) {
 	if info, err := os.Stat(v.Path); err != nil || !info.IsDir() {
 		return // Docker mounts single files too, such as /etc/hosts.
+	}
+	if IsDisposable(path.Base(v.Path)) {
+		return
 	}
 	c := counter{Volume: v, report: report, programs: strings.Fields(programExtensions)}
 	report(c.item(Scope, ".", "the volume at "+v.Path))
@@ -118,7 +121,7 @@ func serverIn(dir string) string {
 // file adds a file to a total. For a SQLite database, it reports the tables instead of adding its size, which VACUUM changes.
 func (c counter) file(name string, entry fs.DirEntry, total *Item) {
 	isSidecar := strings.HasSuffix(name, "-wal") || strings.HasSuffix(name, "-shm") || strings.HasSuffix(name, "-journal")
-	if isSidecar || slices.Contains(c.programs, path.Ext(name)) {
+	if isSidecar || IsDisposable(entry.Name()) || slices.Contains(c.programs, path.Ext(name)) {
 		return
 	}
 	info, err := entry.Info()
@@ -131,16 +134,13 @@ func (c counter) file(name string, entry fs.DirEntry, total *Item) {
 		total.Bytes += info.Size()
 		return
 	}
-	if IsDisposable(entry.Name()) {
-		return
-	}
 	rows, err := countRows(whole)
 	if err != nil {
 		c.uncounted(name, err)
 		return
 	}
 	for table, count := range rows {
-		item := c.item(Table, name, "table "+table+" in "+whole)
+		item := c.item(KindOfTable(table), name, "table "+table+" in "+whole)
 		item.Key += table
 		item.Count = count
 		c.report(item)

@@ -53,16 +53,16 @@ func (c *Census) Of(kind Kind) []Item {
 	return items
 }
 
-// Totals says how much was counted, such as "120 files and 471 rows".
-func (c *Census) Totals() string {
+// Totals says how much of the first count can be compared with the second, such as "120 files and 471 rows".
+func Totals(before, after *Census) string {
 	var files, rows int64
-	for _, i := range c.items {
-		switch {
-		case i.Kind == Table:
-			rows += i.Count
-		case i.Kind == Directory && i.Key == i.Scope:
-			files += i.Count
+	for _, c := range changes(before, after, Directory) {
+		if c.Key == c.Scope {
+			files += c.Count
 		}
+	}
+	for _, c := range changes(before, after, Table) {
+		rows += c.Count
 	}
 	return amount.Count(int(files), "file") + " and " + amount.Count(int(rows), "row")
 }
@@ -117,7 +117,8 @@ func (c change) String() string {
 
 // Losses describes the large losses between two counts, apart from those that a gain elsewhere explains.
 func Losses(before, after *Census) (losses []string) {
-	for _, c := range slices.Concat(lostTables(changes(before, after, Table)), lostDirectories(changes(before, after, Directory))) {
+	tables := slices.Concat(changes(before, after, Table), changes(before, after, DisposableTable))
+	for _, c := range slices.Concat(lostTables(tables), lostDirectories(changes(before, after, Directory))) {
 		losses = append(losses, c.String())
 	}
 	return losses
@@ -145,7 +146,10 @@ func changes(before, after *Census, kind Kind) (all []change) {
 func isBelow(i, dir Item) bool { return i.Key != dir.Key && strings.HasPrefix(i.Key, dir.Key) }
 
 // isAbout reports whether a gain is within a tenth of a loss.
-func isAbout(gained, lost int64) bool { return gained > 0 && 10*max(gained-lost, lost-gained) <= lost }
+func isAbout(gained, lost int64) bool { return gained > 0 && isSmall(gained-lost, lost) }
+
+// isSmall reports whether a difference is at most a tenth of a loss.
+func isSmall(difference, lost int64) bool { return 10*max(difference, -difference) <= lost }
 
 // lostTables leaves out the tables that were renamed, merged into one, or split into several.
 func lostTables(all []change) (lost []change) {
@@ -155,16 +159,19 @@ func lostTables(all []change) (lost []change) {
 			gains = append(gains, -c.lost())
 		}
 	}
+	lost = slices.DeleteFunc(slices.Clone(all), func(c change) bool { return c.Kind != Table || !c.hasLostMany() })
+	isSame := func(gained, lost int64) bool { return gained == lost }
+	for _, matches := range []func(gained, lost int64) bool{isSame, isAbout} {
+		lost = slices.DeleteFunc(lost, func(c change) bool {
+			i := slices.IndexFunc(gains, func(gain int64) bool { return matches(gain, c.lost()) })
+			if i >= 0 {
+				gains = slices.Delete(gains, i, i+1)
+			}
+			return i >= 0
+		})
+	}
 	var lostRows, gainedRows int64
-	for _, c := range all {
-		if !c.hasLostMany() {
-			continue
-		}
-		if i := slices.IndexFunc(gains, func(gain int64) bool { return isAbout(gain, c.lost()) }); i >= 0 {
-			gains = slices.Delete(gains, i, i+1)
-			continue
-		}
-		lost = append(lost, c)
+	for _, c := range lost {
 		lostRows += c.lost()
 	}
 	for _, gain := range gains {
@@ -200,11 +207,11 @@ func lostDirectories(all []change) (lost []change) {
 }
 
 // hasMoved reports whether another directory has gained about as many files and bytes as one has lost, or whether its whole
-// volume has lost none.
+// volume has hardly changed.
 func hasMoved(c change, all []change) bool {
 	return slices.ContainsFunc(all, func(other change) bool {
 		if other.Key == c.Scope && other.Key != c.Key {
-			return other.lost() == 0 && other.lostBytes() == 0
+			return isSmall(other.lost(), c.lost()) && isSmall(other.lostBytes(), c.lostBytes())
 		}
 		return isAbout(-other.lost(), c.lost()) && (c.lostBytes() == 0 || isAbout(-other.lostBytes(), c.lostBytes()))
 	})

@@ -54,7 +54,7 @@ type sqliteFile struct {
 	budget    int64            // how many more pages may be read; only a tree with a cycle uses it up
 }
 
-// countRows returns the rows of a database by the names of its tables, without those that are disposable.
+// countRows returns the rows of a database by the names of its tables.
 func countRows(path string) (map[string]int64, error) {
 	f := &sqliteFile{inWAL: map[uint32]int64{}}
 	var err error
@@ -178,7 +178,7 @@ func (f *sqliteFile) walk(number uint32, depth int, visit func(cell []byte)) err
 	return f.walk(binary.BigEndian.Uint32(header[8:]), depth+1, visit)
 }
 
-// tables returns the root pages of the tables that count, by their names.
+// tables returns the root pages of the tables, by their names.
 func (f *sqliteFile) tables() (map[string]uint32, error) {
 	roots := map[string]uint32{}
 	var failure error
@@ -196,7 +196,7 @@ func (f *sqliteFile) tables() (map[string]uint32, error) {
 			failure = errors.New("its text is not UTF-8")
 		}
 		isVirtual := root == 0
-		if string(columns[0]) == "table" && !isVirtual && !strings.HasPrefix(name, "sqlite_") && !IsDisposable(name) {
+		if string(columns[0]) == "table" && !isVirtual && !strings.HasPrefix(name, "sqlite_") {
 			roots[name] = root
 		}
 	})

@@ -35,6 +35,9 @@ func volumesIn(table string) (volumes []Volume) {
 		top, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 		isSystem := slices.Contains([]string{"", "dev", "proc", "run", "sys", "tmp"}, top)
 		if !isSystem && !isScratch && strings.HasPrefix(options, "rw") {
+			if root == "/" { // Whole file systems differ only in their mount points.
+				root = path
+			}
 			volumes = append(volumes, Volume{Path: unescape.Replace(path), Root: unescape.Replace(root)})
 		}
 	}

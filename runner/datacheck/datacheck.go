@@ -57,7 +57,7 @@ func Take(ctx context.Context, j *job.Job) (*Baseline, error) {
 	b := &Baseline{job: j}
 	err := j.Stage("count data", "", func() (_ string, err error) {
 		b.before, err = count(ctx, j)
-		return b.before.Totals(), err
+		return census.Totals(b.before, b.before), err
 	})
 	return b, err
 }
@@ -75,7 +75,7 @@ func (b *Baseline) Compare(ctx context.Context) error {
 		if losses := census.Losses(b.before, after); len(losses) > 0 {
 			return "", errs.New(errs.Conflict, "the update deletes data: %s (if that is intended, add -skip-checks)", list(losses))
 		}
-		message := "no large loss among " + b.before.Totals()
+		message := "no large loss among " + census.Totals(b.before, after)
 		if gaps := census.Gaps(b.before, after); len(gaps) > 0 {
 			message += "; not counted: " + list(gaps)
 		}
@@ -205,16 +205,18 @@ func parseTables(printed, scope, server string) (tables []census.Item, _ error) 
 		if err != nil {
 			return nil, fmt.Errorf("its client has printed %.80q", line)
 		}
-		if _, table, _ := strings.Cut(name, "."); !census.IsDisposable(table) {
-			title := "table " + name + " of " + server
-			tables = append(tables, census.Item{Kind: census.Table, Key: scope + name, Scope: scope, Title: title, Count: rows})
-		}
+		_, table, _ := strings.Cut(name, ".")
+		title := "table " + name + " of " + server
+		tables = append(tables, census.Item{Kind: census.KindOfTable(table), Key: scope + name, Scope: scope, Title: title, Count: rows})
 	}
 	return tables, nil
 }
 
 // run returns the output of a command, which must succeed.
 func (c counter) run(ctx context.Context, open *execpb.Open) (string, error) {
+	if only := c.Spec.GetApp(); only != "" && only != open.GetApp().GetApp() {
+		return "", errs.New(errs.PermissionDenied, "rehearse without -app")
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commandLimit, errs.New(errs.Deadline, "no result within %s", commandLimit))
 	defer cancel()
 	open.JobId, open.JobAttempt = c.Fence.GetJobId(), c.Fence.GetAttempt()

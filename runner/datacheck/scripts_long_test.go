@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/census"
 	"waypoint/internal/need"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -67,7 +68,9 @@ func (s server) wantTables(script string, want map[string]int64) {
 	must.NoError(s, err)
 	got := map[string]int64{}
 	for _, table := range tables {
-		got[table.Key] = table.Count
+		if table.Kind == census.Table {
+			got[table.Key] = table.Count
+		}
 	}
 	if !maps.Equal(got, want) {
 		s.Errorf("got %v, want %v", got, want)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"net/url"
+	"path"
 	"slices"
 )
 
@@ -11,7 +13,14 @@ import (
 const manyPages = 3
 
 // SetBefore records the answer of the serving version.
-func (p *Path) SetBefore(a Answer) { p.Before, p.EndBefore = a.Status, a.End }
+func (p *Path) SetBefore(a Answer) {
+	p.Before, p.EndBefore, p.firstBefore = a.Status, a.End, a.FirstStatus
+}
+
+// ProvesNothing reports whether the serving version has already failed, or has done worse than in production.
+func (p Path) ProvesNothing() bool {
+	return HasFailed(p.Before) || IsWorse(cmp.Or(p.firstBefore, p.Before), p.Production)
+}
 
 // SetAfter records the answer of the new version.
 func (p *Path) SetAfter(a Answer) { p.After, p.EndAfter, p.isDiverted = a.Status, a.End, a.IsDiverted }
@@ -32,7 +41,7 @@ func Judge(paths []Path) {
 
 func hasWorked(p Path) bool { return class(p.Before) == class(http.StatusOK) }
 
-// isFunnel reports whether many of an app's pages, or most by a temporary redirect, newly end where a path does.
+// isFunnel reports whether many of an app's pages, or half of them by a temporary redirect, newly end where a path does.
 func isFunnel(paths []Path, at Path) bool {
 	all, moved := map[string]bool{}, map[string]bool{}
 	isDiverted := false
@@ -40,13 +49,21 @@ func isFunnel(paths []Path, at Path) bool {
 		if p.App != at.App || !hasWorked(p) {
 			continue
 		}
-		all[p.pageBefore()] = true
+		if isPage(p.pageBefore()) {
+			all[p.pageBefore()] = true
+		}
 		if p.HasMoved() && p.pageAfter() == at.pageAfter() {
 			moved[p.pageBefore()] = true
 			isDiverted = isDiverted || p.isDiverted
 		}
 	}
-	return len(moved) >= manyPages || (isDiverted && 2*len(moved) > len(all))
+	return len(moved) >= manyPages || (isDiverted && 2*len(moved) >= len(all))
+}
+
+// isPage is false for the URLs of files such as pictures, which a web server also serves beside an installer.
+func isPage(address string) bool {
+	u, err := url.Parse(address)
+	return err != nil || slices.Contains([]string{"", ".html", ".htm", ".php"}, path.Ext(u.Path))
 }
 
 // Change says how the answer differs from the one before, such as "answers 500 instead of 200".

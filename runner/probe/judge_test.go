@@ -67,6 +67,13 @@ func TestRedirectsAreJudgedByWhereTheyEnd(t *testing.T) {
 		"an installer for one page": {well, installer, "/", "redirects to " + shop + "/install"},
 		"an installer for a login":  {behindLogin, installer, five, "redirects to " + shop + "/install"},
 		"an installer with a token": {well, version{"*": "200", "web/": "302 /setup/kQz81LmPa0"}, "/", secretEnd},
+		"pages with new IDs": {
+			well, version{"*": "200", "web/a": "301 /p/10000001", "web/b": "301 /p/10000002", "web/c": "301 /p/10000003"}, five, "",
+		},
+		"an installer beside pictures": {
+			version{"*": "200", "web/": "302 /login"}, version{"*": "200", "web/": "302 /install", "web/login": "302 /install"},
+			"/ /login /healthz /favicon.ico /logo.png", "redirects to " + shop + "/install",
+		},
 		"three of many pages": {
 			well, version{"*": "200", "web/a": "301 /", "web/b": "301 /", "web/c": "301 /"}, five + " /e /f /g", "worse at 2 more",
 		},
@@ -74,6 +81,17 @@ func TestRedirectsAreJudgedByWhereTheyEnd(t *testing.T) {
 		got := objectionTo(t, c.before, c.after, strings.Fields(c.paths)...)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the objection is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAForkThatRedirectsWhereProductionDoesNotProvesNothing(t *testing.T) {
+	fork := version{"*": "302 /setup", "web/setup": "200"}
+	for production, want := range map[int]bool{200: true, 302: false} {
+		p := Path{App: "web", URL: shop + "/", Production: production}
+		p.SetBefore(shopSample.follow(t.Context(), fork.send, p))
+		if p.ProvesNothing() != want {
+			t.Errorf("with %d in production: got %t", production, !want)
 		}
 	}
 }

@@ -54,7 +54,8 @@ type Path struct {
 	// Worse is set by Judge.
 	Worse bool `json:"worse"`
 
-	isDiverted bool // a temporary redirect has led to EndAfter
+	firstBefore int  // the status before any redirect
+	isDiverted  bool // a temporary redirect has led to EndAfter
 }
 
 // Sample is what visitors of a workspace have lately asked for most, and each app's own URL.

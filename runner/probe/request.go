@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"net"
 	"net/http"
 	"net/url"
@@ -26,8 +27,9 @@ const (
 
 // Answer is where the request for a path has ended.
 type Answer struct {
-	Status int // 0 if there was no answer
-	// End is the URL to which redirects have led, without its query. It is empty without a redirect, and secretEnd for a URL
+	Status      int // 0 if there was no answer
+	FirstStatus int // before any redirect
+	// End is the URL to which redirects have led, without its query. It is empty without a redirect, and begins with secretEnd for a URL
 	// that may have a token.
 	End        string
 	IsDiverted bool // one of the redirects was temporary
@@ -90,6 +92,7 @@ func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer
 	for redirects := 0; ; redirects++ {
 		var location string
 		answer.Status, location = send(ctx, to, address)
+		answer.FirstStatus = cmp.Or(answer.FirstStatus, answer.Status)
 		next, err := address.Parse(location)
 		isRedirect := class(answer.Status) == class(http.StatusFound) && location != "" && err == nil
 		if !isRedirect || !strings.EqualFold(next.Hostname(), address.Hostname()) || redirects == maxRedirects {
@@ -102,12 +105,16 @@ func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer
 		if to.app == "" { // Another project has this path of the host.
 			return answer
 		}
-		answer.End = end
-		if !isRepeatable(cmp.Or(address.Path, "/")) {
-			answer.End = secretEnd
-		}
 		isPermanent := answer.Status == http.StatusMovedPermanently || answer.Status == http.StatusPermanentRedirect
 		answer.IsDiverted = answer.IsDiverted || !isPermanent
+		switch {
+		case isRepeatable(cmp.Or(address.Path, "/")):
+			answer.End = end
+		case answer.IsDiverted: // The token may be another one at each request.
+			answer.End = secretEnd
+		default:
+			answer.End = fmt.Sprintf("%s (%04x)", secretEnd, uint16(crc32.ChecksumIEEE([]byte(end))))
+		}
 	}
 }
 
