@@ -251,7 +251,9 @@ func (c *agingCluster) awaitWell(l *Lab) {
 	l.Until(2*recovery, func() error {
 		problems, err := problemsOf(l)
 		for _, p := range problems {
-			err = errors.Join(err, fmt.Errorf("%s: %s: %s", p.GetKind(), p.GetTitle(), p.GetDetail()))
+			if p.GetKind() != "system-outdated" { // The lab's Debian reaches its end of life meanwhile.
+				err = errors.Join(err, fmt.Errorf("%s: %s: %s", p.GetKind(), p.GetTitle(), p.GetDetail()))
+			}
 		}
 		return errors.Join(err, wantIdle(l), l.wantOutput("", "machine", "check"))
 	})
