@@ -164,7 +164,7 @@ test-machines: prepare-hosts ## as root: test "waypoint machine" on machines wit
 	$(exclusive) go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
 
 .PHONY: test-years
-test-years: prepare-hosts ## as root, on amd64, for 20 minutes: two years pass for such machines, with outages and wrong clocks
+test-years: prepare-hosts ## as root, on amd64, for 30 minutes: two years pass for such machines, with outages and wrong clocks
 	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='^TestYears$$' ./test/hosts
 
 .PHONY: test-operator

@@ -33,6 +33,7 @@ import (
 var scaledDown = []clocks.Edit{
 	{File: "agent/leader/jobs/jobs.go", Old: "c.JobsKeep, 1000", New: "c.JobsKeep, 6"},
 	{File: "agent/leader/jobs/jobs.go", Old: "c.OperationsKeep, 100", New: "c.OperationsKeep, 3"},
+	{File: "agent/leader/jobs/jobs.go", Old: "c.SessionsKeep, 10_000", New: "c.SessionsKeep, 60"},
 	{File: "agent/leader/jobs/jobs.go", Old: "c.PruneEvery, time.Minute", New: "c.PruneEvery, 3*time.Second"},
 	{File: "agent/leader/journal/prune.go", Old: "pruneEvery = 30 * time.Minute", New: "pruneEvery = 5 * time.Second"},
 	{File: "agent/leader/layers/layers.go", Old: "retryPause = 17 * time.Minute", New: "retryPause = 5 * time.Second"},

@@ -61,6 +61,7 @@ func (c *agingCluster) runForAYear(l *Lab) map[string]int64 {
 	if issued := len(c.certificates) - certificates; issued < 4 || issued > 16 {
 		l.t.Errorf("visitors have seen %d new certificates in a year", issued)
 	}
+	c.pass(l, time.Hour) // The state forgets the requests of the last minutes.
 	return c.sizes(l)
 }
 
