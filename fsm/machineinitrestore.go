@@ -166,7 +166,12 @@ func forgetAllMachines(o *op) {
 	}
 	// A new machine with an old name takes over the labels.
 	old := o.MachineSettings()
-	state.Put(o.WriteTx, &machinepb.Settings{Labels: old.GetLabels(), PortRanges: old.GetPortRanges()})
+	state.Put(o.WriteTx, &machinepb.Settings{
+		Labels:           old.GetLabels(),
+		PortRanges:       old.GetPortRanges(),
+		PatchWindow:      old.GetPatchWindow(),
+		PatchingDeclined: old.GetPatchingDeclined(),
+	})
 }
 
 // forgetAllData deletes the databases and volumes. The settings of backup blocks stay, with their keys.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
 	"waypoint/api/apppb"
@@ -16,6 +17,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/fsm/state"
@@ -42,6 +44,20 @@ func (m *machine) rebuild(isTrial bool) {
 		m.Errorf("the state still has the servers %v", nodes)
 	}
 	m.ok(m.as(node1, &commandpb.Recover{Epoch: m.store.Meta().Epoch + "z", Node: bootstrapCommand().GetNode()}))
+}
+
+func TestRebuildKeepsTheDecisionAboutPatching(t *testing.T) {
+	for _, want := range []*machinepb.Settings{{PatchWindow: "sun 03:00 UTC"}, {PatchingDeclined: true}} {
+		m := newShop(withoutTwin{t}).withArchivedBucket()
+		entry := m.store.Begin()
+		state.Put(entry.Command(), want)
+		m.index++
+		entry.Commit(m.index, m.now)
+		m.rebuild(false)
+		if got := m.store.Read().MachineSettings(); !proto.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
 }
 
 func TestRebuildLeavesNothingOfTheMachinesAndMarksAllData(t *testing.T) {

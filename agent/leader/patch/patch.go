@@ -62,6 +62,9 @@ func startInWindow(tx *state.Tx, now time.Time) []commandpb.Kind {
 	if err != nil || tx.PatchFailure() != nil {
 		return nil // Only an empty window cannot be parsed.
 	}
+	if tx.Bucket().Restoring() {
+		return nil // A reboot would interrupt the downloads of a cluster that is being restored.
+	}
 	opens := times.Next(now.Add(-outdatedpb.WindowLength))
 	if opens.After(now) || !opens.After(tx.PatchRound().GetStartedAt().AsTime()) {
 		return nil
