@@ -141,7 +141,7 @@ func TestASiteThatFitsOnlyOnceIsTestedOnClones(t *testing.T) {
 	if share > 0.1 {
 		t.Error("the test has taken too much of the disk")
 	}
-	wantAll(t, l.Waypoint("backup", "status"), "clone")
+	wantAll(t, l.Waypoint("backup", "status", "-project=notes"), "clones")
 	s.wantAll(l)
 }
 
