@@ -203,6 +203,7 @@ func (s shop) restoreSite() {
 }
 
 // emptyEngine removes what the project has in the engine, because the bucket of the next release has the same project.
+// The runner has been killed in the restored cluster's first backup, whose containers may just be removing themselves.
 func emptyEngine(t *testing.T) {
 	const script = `ours="--quiet --filter=label=waypoint.project=shop"
 		docker ps --all $ours | xargs --no-run-if-empty docker rm --force
@@ -211,5 +212,10 @@ func emptyEngine(t *testing.T) {
 		done
 		docker volume ls $ours | xargs --no-run-if-empty docker volume rm
 		docker network ls $ours | xargs --no-run-if-empty docker network rm`
-	harness.Prints(t, exec.Command("sh", "-ec", script), 0, "")
+	must.NoError(t, harness.Until(context.WithoutCancel(t.Context()), patience, func() error {
+		if printed, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+			return fmt.Errorf("empty the engine: %w: %s", err, printed)
+		}
+		return nil
+	}))
 }
