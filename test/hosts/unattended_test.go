@@ -74,10 +74,11 @@ func expireAndRecover(l *Lab, live *site, names ...string) {
 	wantLastingCertificates(l)
 }
 
-// traces prints what an uninstall must not leave.
+// traces prints what an uninstall must not leave. The machines share the loop devices, and their stores have one path.
 const traces = `getent passwd | grep waypoint; getent group | grep waypoint; findmnt --output=TARGET | grep waypoint
 	nft list tables | grep waypoint; docker volume ls --quiet | grep ^waypoint-
-	ip link | grep waypoint; docker ps --all --quiet; losetup --associated /var/lib/waypoint-volumes/store.img
+	ip link | grep waypoint; docker ps --all --quiet; losetup --list | grep 'store.img (deleted)'
+	store=/var/lib/waypoint-volumes/store.img; [ ! -e $store ] || losetup --associated $store
 	find /usr/local /etc/systemd /etc/apt -name '*waypoint*'; true`
 
 func uninstallAll(l *Lab, live *site) {
