@@ -181,16 +181,17 @@ func (c *agingCluster) wantBackupSince(l *Lab, project string, since time.Time) 
 	return nil
 }
 
-// backups returns the IDs of both sites' backups in the bucket.
-func (c *agingCluster) backups(l *Lab) (ids []string) {
+// hoursWithBackups returns each hour of which a site has a backup in the bucket. Two backups of one hour count once, because
+// only the later one stays for long.
+func (c *agingCluster) hoursWithBackups(l *Lab) (hours []string) {
 	for project := range agingApps {
 		var list historypb.Listing
 		must.NoError(l.t, askJSON(l, &list, "backup", "list", "-project="+project))
 		for _, checkpoint := range list.GetCheckpoints() {
-			ids = append(ids, checkpoint.GetId())
+			hours = append(hours, project+"@"+checkpoint.GetTakenAt().AsTime().Format("2006-01-02T15"))
 		}
 	}
-	return ids
+	return slices.Compact(hours)
 }
 
 // visit writes a record to both sites through each machine that is on, and checks all records so far.

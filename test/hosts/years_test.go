@@ -90,7 +90,7 @@ func (c *agingCluster) switchOneOff(l *Lab, name string, duration time.Duration)
 }
 
 func (c *agingCluster) switchAllOff(l *Lab) {
-	before := c.backups(l)
+	before := c.hoursWithBackups(l)
 	l.PowerOff("a", "b", "c")
 	c.clocks.Pass(l.t, 120*day)
 	l.PowerOn("a", "b", "c")
@@ -101,7 +101,7 @@ func (c *agingCluster) switchAllOff(l *Lab) {
 
 // bootWithWrongClocks lets NTP correct the clocks once the status has named their problem, and visitors were served.
 func (c *agingCluster) bootWithWrongClocks(l *Lab, ahead time.Duration, problem string) {
-	before := c.backups(l)
+	before := c.hoursWithBackups(l)
 	l.PowerOff("a", "b", "c")
 	c.clocks.SetAhead(l.t, ahead, "a", "b", "c")
 	l.PowerOn("a", "b", "c")
@@ -120,9 +120,9 @@ func (c *agingCluster) bootWithWrongClocks(l *Lab, ahead time.Duration, problem 
 
 // wantHistory fails the test if more of the earlier backups have expired than new ones have displaced.
 func (c *agingCluster) wantHistory(l *Lab, before []string) {
-	after := c.backups(l)
+	after := c.hoursWithBackups(l)
 	if len(after) < len(before) {
-		l.t.Errorf("%d of %d backups are left; these are gone: %v", len(after), len(before), without(before, after))
+		l.t.Errorf("%d of %d hours with a backup are left; these are gone: %v", len(after), len(before), without(before, after))
 	}
 }
 
@@ -159,7 +159,7 @@ func (c *agingCluster) sizes(l *Lab) map[string]int64 {
 			sizes[name] += bytes
 		}
 	}
-	l.t.Logf("the bucket has %d KiB, with %d backups", sizes["the bucket"]>>10, len(c.backups(l)))
+	l.t.Logf("the bucket has %d KiB, with backups of %d hours", sizes["the bucket"]>>10, len(c.hoursWithBackups(l)))
 	for _, m := range l.Machines {
 		printed, _ := m.Try(ofMachine) // du fails if a file vanishes, but prints the sum all the same.
 		add("the disk of "+m.Name, printed)
