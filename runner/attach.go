@@ -8,7 +8,6 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/client/attach"
 	"waypoint/protocol"
-	"waypoint/runner/job"
 	"waypoint/version"
 )
 
@@ -112,7 +111,7 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 		s.runner.assign(s.running, kind.Assign)
 	case *runnerpb.Down_Cancel:
 		if a := s.runner.attempt(keyOf(kind.Cancel.GetFence())); a != nil {
-			a.stop(job.ErrCanceled)
+			a.stop(errCanceled)
 		}
 	case *runnerpb.Down_Renewed:
 		s.renewed(kind.Renewed)

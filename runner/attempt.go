@@ -41,7 +41,7 @@ type attempt struct {
 	margin time.Duration // how long before the end of its lease the attempt stops
 	log    *job.Log
 	assign *runnerpb.Assign // has the token for the job's calls, and the project's repository or stored files
-	report *jobpb.Report    // the result of an init job or a rehearsal
+	report *jobpb.Report    // the result of an init job
 	cancel context.CancelCauseFunc
 
 	tickets chan filesTicket // announces the user of a job that serves files
@@ -110,7 +110,7 @@ func (a *attempt) deadline() time.Time {
 func (a *attempt) stop(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.update != nil && errors.Is(cause, job.ErrCanceled) {
+	if a.update != nil && errors.Is(cause, errCanceled) {
 		a.update.interrupt(cause)
 		return
 	}
@@ -196,11 +196,12 @@ func (a *attempt) end(ctx context.Context, err error) {
 		a.runner.forget(a.key)
 		return
 	}
-	finish := &runnerpb.Finish{Fence: a.key.fence(), Report: a.report}
+	finish := &runnerpb.Finish{Fence: a.key.fence()}
 	switch {
 	case err == nil:
 		finish.State = jobpb.State_STATE_SUCCEEDED
-	case errors.Is(cause, job.ErrCanceled):
+		finish.Report = a.report
+	case errors.Is(cause, errCanceled):
 		finish.State = jobpb.State_STATE_CANCELED
 		finish.Error = cause.Error()
 	case errors.Is(err, errUnconfirmed):

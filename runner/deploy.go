@@ -14,7 +14,6 @@ import (
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
-	"waypoint/runner/tags"
 )
 
 // deployStage starts the instances of a new deployment and waits until they are ready.
@@ -211,7 +210,6 @@ func (s *deployStage) deployArtifact(
 		FileFormat:  s.project.Format(),
 	}
 	create.Storage.Database = s.origin.GetDatabase()
-	tags.NoteFollowed(create.Storage, s.origin)
 	if plan.HostBound {
 		create.Host = s.Host
 	}

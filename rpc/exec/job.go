@@ -25,16 +25,12 @@ func (s *Service) checkJob(ctx context.Context, open *execpb.Open) error {
 	return nil
 }
 
-// isOfJob reports whether an instance, or without one an app, belongs to the calling job's own apps, or to their
-// rehearsal.
+// isOfJob reports whether an instance, or without one an app, belongs to the calling job's own apps.
 func isOfJob(ctx context.Context, tx *state.Tx, app *apppb.Ref, instanceID string) bool {
 	if instanceID != "" {
 		app = tx.Instance(instanceID).GetApp()
 	}
-	spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
-	isRehearsed := spec.Rehearses() && app.GetProject() == spec.GetProject() &&
-		tx.TestedWorkspace(app.GetProject(), app.GetWorkspace()) == spec.GetWorkspace()
-	return isRehearsed || isFor(spec, app)
+	return isFor(tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec(), app)
 }
 
 func isFor(spec *jobpb.Spec, app *apppb.Ref) bool {

@@ -45,10 +45,6 @@ func (g *group) refreshSleep(tx *state.Tx) time.Duration {
 			return sleepRecheck
 		}
 		order.Asleep = d.IsAsleep()
-		if u := tx.Update(g.app.GetProject(), g.app.GetWorkspace()); slices.Contains(u.GetHalted(), g.id) {
-			nap := max(u.GetStartedAt().AsTime().UnixNano(), order.GetNap()+1)
-			order = &entrypointpb.Sleep{Nap: nap, Asleep: true, ForUpdate: true}
-		}
 	}
 	if !proto.Equal(order, g.sleep) {
 		g.sleep = order
@@ -56,7 +52,7 @@ func (g *group) refreshSleep(tx *state.Tx) time.Duration {
 			a.sendSleep(order)
 		}
 	}
-	if d.IsAsleep() || order.GetAsleep() {
+	if d.IsAsleep() {
 		return sleepRecheck
 	}
 	return state.NoTimeout

@@ -61,20 +61,12 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 	})
 }
 
-// writeAtomic writes the attribute of that name from the extension of the top level, or else its default for a new project.
+// writeAtomic writes the attribute of that name from the extension of the top level.
 func writeAtomic(t *translator, w *writer) {
 	top, _ := t.project.Extensions[extension].(map[string]any)
-	switch value, found := top["atomic"]; {
-	case found:
+	if value, found := top["atomic"]; found {
 		w.at = t.files.find(extension, "atomic")
 		w.set("atomic", t.scalar(value))
-	case !t.options.GuardsUpdates || !t.hasAnyData():
-	case t.isReadyMadeSite():
-		w.line("# Visitors wait during \"waypoint up\", so that a failure can return all versions and data.")
-		w.set("atomic", quote("auto"))
-	default:
-		w.line("# With this, visitors wait during \"waypoint up\", so that a failure can return all versions and data.")
-		w.line("# atomic = \"auto\"")
 	}
 }
 
