@@ -145,7 +145,7 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	if err := showRestored(ctx, env, cc, into, c); err != nil || !work.GetKeepsPresent() {
 		return err
 	}
-	if undo := undoOfJobs(ctx, env, cc, into, opts.jobID); undo != "" {
+	if undo := undoOfJobs(ctx, env, cc, into, opts.job.GetId()); undo != "" {
 		return output.Linef("To undo this, run: %s", undo)(env.Stdout)
 	}
 	return nil

@@ -40,7 +40,7 @@ func (i *importer) prepare(ctx context.Context) error {
 				`after the move, run "waypoint volume remove %[1]s".`, name)
 		}
 	}
-	i.host = i.managerOf(ctx, opts.jobID)
+	i.host = i.managerOf(ctx, opts.job.GetId())
 	return i.copyVolumes(ctx, true)
 }
 

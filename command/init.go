@@ -181,7 +181,7 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	if opts.name != "" {
 		values[compose.EnvName] = opts.name
 	}
-	options := compose.Options{Values: values, IsTemplate: opts.from != "", KeepsBuilds: true}
+	options := compose.Options{Values: values, IsTemplate: opts.from != "", GuardsUpdates: true}
 	options.ToVolumes = opts.volumes.chosen
 	if opts.databases {
 		options.CheckDatabase = databases.CheckService

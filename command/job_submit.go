@@ -43,7 +43,7 @@ type jobFlags struct {
 	branchOf    string          // the workspace whose branch the job takes, if that is not its own
 	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
 	preview     uint64          // the pull request whose preview the job deploys, or 0
-	jobID       string          // is set once the job is submitted
+	job         *jobpb.Job      // has its ID once the job is submitted, and everything once it has ended
 }
 
 const operationHelp = `Ctrl-C cancels a local job, and leaves a remote one running. "waypoint help flags" says where
@@ -216,7 +216,7 @@ func (opts *jobFlags) submit(
 		return interruptedOr(submitCtx, fmt.Errorf("submit the job: %w", err))
 	}
 	id := reply.GetJob().GetId()
-	opts.jobID = id
+	opts.job = &jobpb.Job{Id: id}
 	if opts.detach {
 		return opts.detached(env, reply)
 	}
@@ -228,7 +228,7 @@ func (opts *jobFlags) submit(
 		runner:    local.done,
 		interrupt: detachOnInterrupt(id),
 	}
-	if !opts.remote {
+	if !opts.remote || spec.OnlyRehearses() { // Nobody else waits for the result of a rehearsal.
 		view.interrupt = cancelOnInterrupt(ctx, env, api, id)
 	}
 	stopOnce() // The view handles the signals from here on.
@@ -274,10 +274,11 @@ func (opts *jobFlags) follow(ctx context.Context, env *cli.Env, view *jobView) e
 	if err != nil {
 		return err
 	}
+	opts.job = job
 	if moves := job.MovesToConfirm(); len(moves) > 0 {
 		return &movedImagesError{jobError(job), moves}
 	}
-	if job.GetReport() != nil {
+	if job.GetReport() != nil && !job.GetSpec().OnlyRehearses() {
 		return showReport(env, job.GetReport(), opts.conn.JSON)
 	}
 	if err := cmp.Or(jobError(job), checkOrphansRemoved(job)); err != nil || opts.conn.JSON {

@@ -31,7 +31,8 @@ func outdatedCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show which images have a newer build or version",
 		Help: `A job asks the registries about the images that serve, and pulls nothing. "waypoint update" deploys a newer
-build of the same tag. For a newer version, edit the project file and run "waypoint up".
+build of the same tag, and with -follow a newer version. For another major version, edit the project file and run
+"waypoint up". For an image that the project builds, the job asks about the images after FROM.
 
 Without -project, the command checks the project in this directory, or else all projects. The cluster's runners also do
 that by themselves every day. The exit code is 1 if a registry could not be asked.`,
@@ -109,7 +110,7 @@ func checkImages(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags,
 	}
 	var failures []error
 	for _, w := range known.GetWorkspaces() {
-		if !w.FollowsTags() {
+		if !w.HasQuestions() {
 			continue
 		}
 		sel := &cli.Selection{Project: w.GetProject(), Workspace: w.GetWorkspace()}

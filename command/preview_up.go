@@ -116,8 +116,8 @@ func (opts *previewUpFlags) open(ctx context.Context, f *previewFollower) error 
 
 // showResult waits until the preview has the result of the job, and prints the preview for -json.
 func (opts *previewUpFlags) showResult(ctx context.Context, f *previewFollower) error {
-	f.shownJob = opts.jobID
-	p, err := f.until(ctx, func(p *previewpb.Preview) bool { return !p.GetWorking() || p.GetJobId() != opts.jobID })
+	f.shownJob = opts.job.GetId()
+	p, err := f.until(ctx, func(p *previewpb.Preview) bool { return !p.GetWorking() || p.GetJobId() != opts.job.GetId() })
 	switch {
 	case err != nil:
 		return err

@@ -1,126 +1,114 @@
 package command
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"strings"
 
-	"waypoint/api/apppb"
-	"waypoint/api/execpb"
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/jobpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/command/rehearsal"
 	"waypoint/errs"
-	"waypoint/runner/probe"
+	"waypoint/runner/rehearsal"
 )
 
 // withRehearseFlag adds -rehearse, for commands that deploy new versions. It returns its receiver.
 func (opts *jobFlags) withRehearseFlag(f *cli.Flags) *jobFlags {
 	f.Bool(&opts.rehearses, "rehearse", "change nothing: deploy in a temporary offline fork, "+
-		"and exit with 1 if that fails or if recently visited paths get a worse status")
+		"and exit with 1 if that fails, deletes much data, or gives recently visited paths a worse status")
 	return opts
 }
 
-// rehearse is like submit, but runs the job in an offline fork of its workspace, and reports what the job has changed.
-// If this command is killed, the leader removes the fork.
+// rehearse is like submit, but the cluster only tries the job in an offline fork of its workspace.
 func (opts *jobFlags) rehearse(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
-	if opts.detach || spec.GetKeepFailed() {
-		return cli.Usagef("-rehearse excludes -detach and -keep-failed, because this command tries the fork and removes it")
+	if spec.GetKeepFailed() {
+		return cli.Usagef("-rehearse excludes -keep-failed, because the fork is removed")
 	}
 	source, err := inspectWorkspace(ctx, cc, sel.Project, sel.Workspace)
 	if err != nil {
 		return err
 	}
-	r := &rehearser{env: env, cc: cc, deploying: opts, forking: opts.onHost(env, source.GetHost()), fork: *sel}
+	r := &rehearser{env: env, cc: cc, sel: *sel, deploying: opts, forking: opts.onHost(env, source.GetHost())}
 	r.forking.sendsFolder = false
-	r.fork.Workspace = jobpb.RehearsalPrefix + strings.ToLower(rand.Text()[:6])
+	r.forking.detach = false
 	r.removeAbandoned(ctx)
-	fmt.Fprintf(env.Stderr, "Rehearsing in %s, an offline fork of %s.\n", r.fork.Workspace, sel.Workspace)
-
-	interruptible, stop := env.Interruptible(ctx, jobSignals()...)
-	defer stop()
-	report, err := r.run(ctx, interruptible, sel.Workspace, spec)
-	r.remove(ctx, r.fork.Workspace)
-	if err != nil {
-		return interruptedOr(interruptible, fmt.Errorf("rehearse: %w", err))
+	if !source.GetRehearses() {
+		return r.drive(ctx, jobpb.NewRehearsal(spec))
 	}
-	if opts.conn.JSON {
-		err = json.NewEncoder(env.Stdout).Encode(map[string]any{"rehearsal": report})
-	} else {
-		err = report.Write(env.Stdout)
+	failure := opts.submit(ctx, env, cc, sel, jobpb.NewRehearsal(spec))
+	report := opts.job.GetReport().GetRehearsal()
+	hasPassed := opts.job.GetState() == jobpb.State_STATE_SUCCEEDED // It has no report if there is nothing to update.
+	if opts.conn.JSON && (report != nil || hasPassed) {
+		return cmp.Or(failure, r.show(rehearsal.FromRecord(report)))
 	}
-	if err != nil {
-		return err
-	}
-	return report.Err()
+	return failure
 }
 
-// rehearser runs the jobs of one rehearsal.
+// rehearser submits the jobs in the forks of rehearsals.
 type rehearser struct {
 	env       *cli.Env
 	cc        cli.Conn
-	deploying *jobFlags // for the job that is rehearsed
-	forking   *jobFlags // for the jobs that make and remove the fork
-	fork      cli.Selection
+	sel       cli.Selection // of the workspace that is rehearsed
+	deploying *jobFlags     // for the job that is rehearsed
+	forking   *jobFlags     // for the jobs that make and remove the fork
 }
 
-// run makes the fork, and runs the job between two rounds of requests. Jobs handle signals themselves, so only the
-// other steps get the context that ends with a signal.
-func (r *rehearser) run(ctx, interruptible context.Context, from string, spec *jobpb.Spec) (*rehearsal.Report, error) {
-	sample, err := probe.TakeSample(interruptible, r.cc, &apppb.Ref{Project: r.fork.Project, Workspace: from})
-	if err != nil {
-		return nil, err
+func (r *rehearser) show(report *rehearsal.Report) error {
+	if r.deploying.conn.JSON {
+		return json.NewEncoder(r.env.Stdout).Encode(map[string]any{"rehearsal": report})
 	}
-	if err := r.makeFork(ctx, from); err != nil {
-		return nil, fmt.Errorf("start the serving versions in a fork: %w", err)
-	}
-	before, err := sample.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), sample.Paths)
-	if err != nil {
-		return nil, err
-	}
-	spec.Workspace = r.fork.Workspace
-	spec.Rehearsal = true
-	if err := r.deploying.submit(ctx, r.env, r.cc, &r.fork, spec); err != nil {
-		return nil, err
-	}
-	after, err := sample.Request(interruptible, execpb.NewExecClient(r.cc), r.fork.Ref(), sample.Paths)
-	if err != nil {
-		return nil, err
-	}
-	ended, err := jobpb.NewJobServiceClient(r.cc).Get(interruptible, &jobpb.GetRequest{Id: r.deploying.jobID})
-	if err != nil {
-		return nil, fmt.Errorf("get job %s: %w", r.deploying.jobID, err)
-	}
-	return rehearsal.NewReport(ended.GetJob(), sample, before, after), nil
+	return report.Write(output.Escaping(r.env.Stdout))
 }
 
-func (r *rehearser) makeFork(ctx context.Context, from string) error {
-	spec := &jobpb.Spec{
-		Operation:   jobpb.Operation_OPERATION_WORKSPACE_FORK,
-		Fork:        &jobpb.ForkWork{From: from},
-		Rehearsal:   true,
-		MaxAttempts: 1,
+// drive takes the place of the job that rehearses, which servers before release 0.6 do not know. If this command is
+// killed, the leader removes the fork.
+func (r *rehearser) drive(ctx context.Context, spec *jobpb.Spec) error {
+	if r.deploying.detach {
+		return errs.New(errs.Unimplemented, `-rehearse with -detach needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
 	}
-	if err := r.forking.submitForWorkspace(ctx, r.env, r.cc, &r.fork, spec); err != nil {
-		return err
+	// Jobs handle signals themselves, so only the other steps get the context that ends with a signal.
+	runJob := func(_ context.Context, step *jobpb.Spec) (*jobpb.Job, error) { return r.runStep(ctx, spec, step) }
+	tried := &rehearsal.Rehearsal{Conn: r.cc, Spec: spec, RunJob: runJob}
+	fork := tried.Begin()
+	fmt.Fprintf(r.env.Stderr, "Rehearsing in %s, an offline fork of %s.\n", fork, r.sel.Workspace)
+	interruptible, stop := r.env.Interruptible(ctx, jobSignals()...)
+	defer stop()
+	report, err := tried.Run(interruptible, nil)
+	r.remove(ctx, fork)
+	if err != nil {
+		return interruptedOr(interruptible, fmt.Errorf("rehearse: %w", err))
 	}
-	made, err := inspectWorkspace(ctx, r.cc, r.fork.Project, r.fork.Workspace)
+	return cmp.Or(r.show(report), report.Err())
+}
+
+func (r *rehearser) runStep(ctx context.Context, whole, step *jobpb.Spec) (*jobpb.Job, error) {
+	fork := r.sel
+	fork.Workspace = step.GetWorkspace()
+	if !step.BeginsRehearsal() {
+		step.Target = proto.CloneOf(whole.GetTarget())
+		err := r.deploying.submit(ctx, r.env, r.cc, &fork, step)
+		return r.deploying.job, err
+	}
+	if err := r.forking.submitForWorkspace(ctx, r.env, r.cc, &fork, step); err != nil {
+		return nil, err
+	}
+	made, err := inspectWorkspace(ctx, r.cc, fork.Project, fork.Workspace)
 	if err == nil && !made.GetContents().GetFork().GetIsRehearsal() { // Release 0.3 has ignored the field.
-		return errs.New(errs.Unimplemented, "%s", jobpb.RehearsalNeedsUpgrade)
+		err = errs.New(errs.Unimplemented, "%s", jobpb.RehearsalNeedsUpgrade)
 	}
-	return err
+	return r.forking.job, err
 }
 
 // remove destroys a fork if it exists, which cancels its jobs. It reports whether the fork is gone.
 func (r *rehearser) remove(ctx context.Context, workspace string) bool {
-	_, err := inspectWorkspace(ctx, r.cc, r.fork.Project, workspace)
+	_, err := inspectWorkspace(ctx, r.cc, r.sel.Project, workspace)
 	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.PermissionDenied) {
 		return errs.Is(err, errs.NotFound)
 	}
-	sel := &cli.Selection{Project: r.fork.Project, Workspace: workspace}
+	sel := &cli.Selection{Project: r.sel.Project, Workspace: workspace}
 	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY}
 	err = r.forking.submitForWorkspace(ctx, r.env, r.cc, sel, spec)
 	if err != nil {
@@ -133,11 +121,11 @@ func (r *rehearser) remove(ctx context.Context, workspace string) bool {
 // removeAbandoned removes the forks of killed commands, if the leader has found no runner for that.
 func (r *rehearser) removeAbandoned(ctx context.Context) {
 	api := jobpb.NewJobServiceClient(r.cc)
-	request := &jobpb.ListRequest{Project: r.fork.Project, States: []jobpb.State{jobpb.State_STATE_QUEUED}}
+	request := &jobpb.ListRequest{Project: r.sel.Project, States: []jobpb.State{jobpb.State_STATE_QUEUED}}
 	queued, _ := api.List(ctx, request) // The next rehearsal tries again.
 	for _, job := range queued.GetJobs() {
 		spec := job.GetSpec()
-		isRemoval := spec.GetRehearsal() && spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
+		isRemoval := spec.GetRehearsal() && spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY && !spec.IsStep()
 		if isRemoval && !r.forking.remote && r.remove(ctx, spec.GetWorkspace()) {
 			_, _ = api.Cancel(ctx, &jobpb.CancelRequest{Id: job.GetId()}) // It has nothing left to do.
 		}

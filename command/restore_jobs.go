@@ -82,7 +82,7 @@ func (r *restoreJobs) runOne(ctx context.Context, spec *jobpb.Spec) (err error) 
 	} else {
 		onHost := opts.onHost(env, spec.GetTarget().GetHost())
 		err = onHost.submitForWorkspace(ctx, env, r.cc, &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}, spec)
-		id = onHost.jobID
+		id = onHost.job.GetId()
 	}
 	if id != "" {
 		r.submitted = append(r.submitted, id)

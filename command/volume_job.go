@@ -252,6 +252,6 @@ func (j *volumeJobs) run(ctx context.Context, spec *jobpb.Spec) error {
 	opts.remote = slices.Contains(j.hosts.Agents, host) || (host == "" && len(j.hosts.Agents) > 0)
 	sel := &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
 	err := opts.submit(ctx, j.env, j.cc, sel, spec)
-	j.lastID = opts.jobID
+	j.lastID = opts.job.GetId()
 	return err
 }

@@ -69,6 +69,9 @@ func (o *op) admitJob(fence *deploymentpb.Fence) error {
 	}
 	o.caller.job = job
 	o.caller.scope = access.OfJob(job.GetSpec())
+	if job.GetSpec().Rehearses() {
+		o.caller.scope = o.caller.scope.WithTests(o.TestedWorkspace)
+	}
 	return nil
 }
 

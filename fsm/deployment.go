@@ -97,7 +97,7 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if err := checkConfinedDeployment(o, d); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkAllowances(o, d), checkNewWithCopies(o, d), checkStorage(o, d)); err != nil {
+	if err := cmp.Or(checkAllowances(o, d), checkNewWithCopies(o, d), checkStorage(o, d), checkKeepsFollowed(o, d)); err != nil {
 		return err
 	}
 	if d.GetArtifactId() == "" {

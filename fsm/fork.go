@@ -27,10 +27,13 @@ import (
 // forkSource returns what the submitter of a fork must be allowed in its source. The fork shows all of the source's data
 // and secrets to whoever may run commands in it.
 func forkSource(spec *jobpb.Spec) []subject {
-	if spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_FORK {
+	source := access.Object{Project: spec.GetProject(), Workspace: spec.GetFork().GetFrom()}
+	switch {
+	case spec.Rehearses(): // Its submitter needs the rights for its steps.
+		source.Workspace = spec.GetWorkspace()
+	case spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_FORK || spec.IsStep():
 		return nil
 	}
-	source := access.Object{Project: spec.GetProject(), Workspace: spec.GetFork().GetFrom()}
 	return []subject{
 		{right: policypb.Right_RIGHT_READ_SECRETS, object: source},
 		{right: policypb.Right_RIGHT_EXEC, object: source},

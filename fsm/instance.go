@@ -57,6 +57,7 @@ func instanceAttach(o *op, c *commandpb.InstanceAttach) (*commandpb.Result, erro
 	row.State = deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
 	row.ExitCode = 0
 	row.AskedToEnd = false
+	row.Halted = instance.GetHalted() && o.active(nodeVersion8)
 	row.StartedAt = o.now
 	row.AttachedAt = o.now
 	row.ChangedAt = o.now
@@ -154,6 +155,7 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 			row.EndedNap = c.GetEndedNap()
 			row.Sleeps = c.GetSleeps()
 		}
+		row.Halted = c.GetHalted() && o.active(nodeVersion8)
 	case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 		row.ChildPid = 0
 		row.ChildStarts = max(c.GetChildStarts(), old.GetChildStarts())

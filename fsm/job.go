@@ -174,6 +174,9 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	if err := o.checkApp(spec.GetProject(), spec.GetApp()); err != nil {
 		return err
 	}
+	if spec.IsStep() {
+		return checkStep(o, spec)
+	}
 	if spec.IsPart() && o.active(nodeVersion5) {
 		return checkPart(o, spec)
 	}

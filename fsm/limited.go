@@ -80,7 +80,7 @@ func checkJobStaysInside(o *op, spec *jobpb.Spec) error {
 	case followsBranch && spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
 		return errs.New(errs.PermissionDenied, "workspace %s follows a branch, so destroying it changes the project's "+
 			"source: ask somebody whose token is for the whole project", spec.GetWorkspace())
-	case byJob && hasFiles:
+	case byJob && hasFiles && !spec.IsStep(): // A step has the files of the job that submits it.
 		return errs.New(errs.PermissionDenied, "a job may not submit a job that reads a project's files")
 	case spec.GetArtifactId() != "" && !o.mayDeploy(o.Artifact(spec.GetArtifactId())):
 		return notFound("artifact " + spec.GetArtifactId())

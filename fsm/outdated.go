@@ -1,12 +1,14 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/outdatedpb"
 	"waypoint/api/recipepb"
@@ -46,6 +48,14 @@ func imagesReport(o *op, c *commandpb.ImagesReport) (*commandpb.Result, error) {
 			addTried(image, found.GetNewestDigest())
 		}
 	}
+	if o.active(nodeVersion8) {
+		record.Rehearsed = cmp.Or(req.GetRehearsed(), record.GetRehearsed())
+		for _, image := range record.GetImages() {
+			if digest := req.GetTried()[image.GetName()]; digest != "" {
+				addTried(image, digest)
+			}
+		}
+	}
 	putImageRecord(o, record)
 	return done(), nil
 }
@@ -62,7 +72,31 @@ func setFinding(o *op, image *outdatedpb.Image, found *outdatedpb.Finding) {
 	case found.GetDigest() == old.GetDigest() && old.GetSameBuild():
 		found.SameBuild = true
 	}
+	if o.active(nodeVersion8) {
+		noteAges(o, image, found)
+	}
 	image.Finding = found
+}
+
+// noteAges records since when the newer tags of a finding are known, and since when its image is outdated.
+func noteAges(o *op, image *outdatedpb.Image, found *outdatedpb.Finding) {
+	old := image.GetFinding()
+	if found.GetError() != "" {
+		found.Followed = old.GetFollowed()
+		return
+	}
+	for _, version := range found.GetFollowed() {
+		version.FirstSeenAt = o.now
+		if known := old.Version(version.GetNumber()); known.GetDigest() == version.GetDigest() {
+			version.FirstSeenAt = known.GetFirstSeenAt()
+		}
+	}
+	switch {
+	case !found.HasNewerBuild() && !found.GetHasSuccessor():
+		image.OutdatedSince = nil
+	case image.GetOutdatedSince() == nil || found.GetDigest() != old.GetDigest():
+		image.OutdatedSince = o.now
+	}
 }
 
 // imageIn returns an image of a record, and adds it if it is missing.
@@ -91,6 +125,16 @@ func noteDeployedBuild(o *op, r *recipepb.Recipe) {
 	putImageRecord(o, record)
 }
 
+// checkKeepsFollowed refuses a deployment by a runner that would start the tag of the project file on the data of a newer one.
+func checkKeepsFollowed(o *op, d *deploymentpb.Deployment) error {
+	serving := o.ServingDeployment(d.GetApp()).GetStorage()
+	if !o.active(nodeVersion8) || serving.GetFileImage() == "" || state.KnowsFollowedTags(o.Runner(o.caller.job.GetRunnerId())) {
+		return nil
+	}
+	return errs.New(errs.Conflict, "an update has moved %s from %s to %s, which a runner before release 0.6 would undo: "+
+		"upgrade the command line or the runner", d.GetApp().GetApp(), serving.GetFileImage(), serving.GetImage())
+}
+
 // recordImageJob is called for a job that has ended. It keeps the leader from repeating a daily check or a weekly
 // update, and old findings from passing for those of a check that has failed.
 func recordImageJob(o *op, ended *jobpb.Job) {
@@ -111,6 +155,9 @@ func recordImageJob(o *op, ended *jobpb.Job) {
 		record.CheckedAt = o.now
 		failure := fmt.Sprintf("job %s has ended without a result: %.200s", ended.GetId(), ended.GetError())
 		for _, image := range serving {
+			if len(image.GetBases()) > 0 && o.active(nodeVersion8) {
+				continue // What is known about its bases stays true.
+			}
 			found := &outdatedpb.Finding{Name: image.GetName(), Tag: image.GetTag(), Digest: image.GetDigest(), Error: failure}
 			setFinding(o, imageIn(record, image.GetName()), found)
 		}

@@ -9,6 +9,8 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/outdatedpb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/versionpb"
 	"waypoint/errs"
 )
 
@@ -93,4 +95,50 @@ func TestTheDailyCheckAndTheWeeklyWindowAreSetSeparately(t *testing.T) {
 	has(true, "Sun 03:00")
 	m.ok(configure("default", nil, &outdatedpb.Window{}))
 	has(true, "")
+}
+
+func TestAgesSurviveLaterChecksAndEndWithTheBuild(t *testing.T) {
+	m := newFollower(t)
+	job := m.startAlone("check", specOfWorkspace(jobpb.Operation_OPERATION_OUTDATED))
+	check := func(newest, failure string, followed ...*outdatedpb.Version) *outdatedpb.Image {
+		m.pass(time.Hour)
+		report := findingsOf("check", newest, failure)
+		report.Request.Findings[0].Followed = followed
+		m.ok(m.as(job, report))
+		return m.store.Read().Images("shop", "default").Image("web")
+	}
+	version := func(digest string) *outdatedpb.Version { return &outdatedpb.Version{Number: "1.1", Digest: digest} }
+	check("sha256:2", "", version("sha256:a"))
+	first := m.now
+	check("", "no answer")
+	image := check("sha256:3", "", version("sha256:a"))
+	if !image.GetOutdatedSince().AsTime().Equal(first) || !image.GetFinding().Version("1.1").GetFirstSeenAt().AsTime().Equal(first) {
+		t.Errorf("want both ages from %v, and got %v", first, image)
+	}
+	image = check("sha256:1", "", version("sha256:b"))
+	if image.GetOutdatedSince() != nil || !image.GetFinding().Version("1.1").GetFirstSeenAt().AsTime().Equal(m.now) {
+		t.Errorf("want a current image and a new version, and got %v", image)
+	}
+}
+
+func TestAnOlderRunnerDoesNotDeployAnAppThatHasFollowedItsTag(t *testing.T) {
+	m := newShop(t)
+	followed := deployIn("default", "v1", "")
+	followed.Deployment.Storage = &deploymentpb.Storage{FileImage: "wiki:1.2.3", Image: "wiki:1.3.0"}
+	m.ok(m.do(followed))
+	m.ok(m.do(&commandpb.DeploymentFinish{Id: "v1"}))
+	m.ok(m.do(&commandpb.ReleaseCreate{Release: &deploymentpb.Release{Id: "v1", App: shopRef(), DeploymentId: "v1"}}))
+	m.ok(m.do(&commandpb.ReleaseFinish{Id: "v1"}))
+	deployWith := func(release string) *commandpb.Result {
+		runner := &runnerpb.Runner{Id: release, Name: release, Host: "h", Slots: 2, NodeId: "n1", NodeBoot: "boot1", Generation: 1}
+		runner.Build = &versionpb.Build{Release: release}
+		m.ok(m.as(node1, &commandpb.RunnerAttach{Runner: runner}))
+		m.running(release, release, specOfWorkspace(jobpb.Operation_OPERATION_UP))
+		defer m.failJob(release)
+		next := deployIn("default", release, "")
+		next.Deployment.Fence = fenceOf(release, 1)
+		return m.as(commandpb.JobTokenID(release, 1), next)
+	}
+	m.refused(errs.Conflict, deployWith("0.5.0"))
+	m.ok(deployWith("0.6.0"))
 }

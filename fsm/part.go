@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/jobpb"
@@ -45,14 +47,15 @@ func checkPart(o *op, spec *jobpb.Spec) error {
 	return o.checkFence(spec.GetPartOf())
 }
 
-// cancelParts cancels the parts of a job whose attempt ends.
+// cancelParts cancels the parts and the steps of a job whose attempt ends.
 func cancelParts(o *op, whole *jobpb.Job) {
 	spec := whole.GetSpec()
 	if !spec.HasParts() {
 		return
 	}
 	for _, job := range o.JobsOfProject(spec.GetProject()) {
-		if job.GetSpec().GetPartOf().GetJobId() == whole.GetId() && !state.JobEnded(job) {
+		awaitedBy := cmp.Or(job.GetSpec().GetPartOf(), job.GetSpec().GetStepOf())
+		if awaitedBy.GetJobId() == whole.GetId() && !state.JobEnded(job) {
 			cancelJob(o, job, "job "+whole.GetId()+" no longer waits for it")
 		}
 	}

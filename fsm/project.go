@@ -39,6 +39,7 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	} else if o.active(nodeVersion5) {
 		// Without the field, it would count as a project of release 0.2.
 		row.Allowances = &projectpb.Allowances{Confines: o.active(nodeVersion6)}
+		row.GuardsUpdates = c.GetGuardsUpdates() && o.active(nodeVersion8)
 	}
 	for _, name := range c.GetApps() {
 		if !hasApp(row, name) {

@@ -1,7 +1,10 @@
 package fsm
 
 import (
+	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
@@ -9,6 +12,26 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
+
+// checkStep refuses a job that is none of the steps with which the calling job rehearses. A step runs on the runner of
+// that job, whose slot it shares.
+func checkStep(o *op, spec *jobpb.Spec) error {
+	whole := o.caller.job
+	steps := whole.GetSpec().Steps(spec.GetWorkspace())
+	steps.Deploy.SealedVariables = spec.GetSealedVariables() // They are sealed for one job.
+	if steps.Deploy.UpdatesImages() {
+		steps.Deploy.Builds = spec.GetBuilds()
+	}
+	isIt := func(allowed *jobpb.Spec) bool {
+		allowed.StepOf = spec.GetStepOf()
+		allowed.Target = &jobpb.Target{RunnerId: whole.GetRunnerId()}
+		return proto.Equal(spec, allowed)
+	}
+	if !whole.GetSpec().Rehearses() || !slices.ContainsFunc([]*jobpb.Spec{steps.Fork, steps.Deploy, steps.Remove}, isIt) {
+		return errs.New(errs.PermissionDenied, "only a job that rehearses submits the steps of its own rehearsal")
+	}
+	return o.checkFence(spec.GetStepOf())
+}
 
 // admitToRehearsal checks a new job of a rehearsal. The fork is recorded with its job, so that it is offline before any
 // runner works on it.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,8 +27,11 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 	}
 	row := proto.CloneOf(o.UpdateOf(o.caller.job))
 	next, ok := updatepb.Next(row.GetPhase(), c.GetStep())
-	if !ok {
+	if !ok || (c.GetStep().KeepsPhase() && !o.active(nodeVersion8)) {
 		return nil, errs.New(errs.Conflict, "an update in %s cannot take %s", row.GetPhase(), c.GetStep())
+	}
+	if c.GetStep().KeepsPhase() {
+		return setHalted(o, row, c)
 	}
 	var err error
 	switch c.GetStep() {
@@ -58,7 +62,7 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 		endUpdate(o, o.UpdateOf(o.caller.job))
 		return done(row.GetId()), nil
 	}
-	row.Phase = next
+	setPhase(row, next)
 	row.Boots = map[string]string{}
 	for _, m := range o.Machines() {
 		row.Boots[m.GetName()] = m.GetFacts().GetBootId()
@@ -69,6 +73,28 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 	}
 	state.Put(o.WriteTx, row)
 	return done(row.GetId()), nil
+}
+
+// setPhase lets the halted deployments run again as soon as the earlier releases may.
+func setPhase(u *updatepb.Update, phase updatepb.Phase) {
+	u.Phase = phase
+	if phase == updatepb.Phase_PHASE_RESTARTING {
+		u.Halted = nil
+	}
+}
+
+// setHalted tells the entrypoints of a deployment to stop their commands, or to start them again.
+func setHalted(o *op, u *updatepb.Update, c *commandpb.UpdateAdvance) (*commandpb.Result, error) {
+	d := o.Deployment(c.GetDeploymentId())
+	if d.GetDatabase() || state.WorkspaceOf(d.GetApp()) != state.WorkspaceOf(u) {
+		return nil, notFound("deployment " + c.GetDeploymentId())
+	}
+	u.Halted = slices.DeleteFunc(u.Halted, func(id string) bool { return id == d.GetId() })
+	if c.GetStep() == updatepb.Step_STEP_HALT {
+		u.Halted = append(u.Halted, d.GetId())
+	}
+	state.Put(o.WriteTx, u)
+	return done(u.GetId()), nil
 }
 
 // newUpdate returns the row of an update that a job begins.
@@ -185,7 +211,8 @@ func revertAfter(o *op, ended *jobpb.Job) {
 		return
 	}
 	row := proto.CloneOf(u)
-	row.Phase, _ = updatepb.Next(u.GetPhase(), updatepb.Step_STEP_FAIL)
+	next, _ := updatepb.Next(u.GetPhase(), updatepb.Step_STEP_FAIL)
+	setPhase(row, next)
 	row.Error = ended.GetError()
 	row.Reverts++
 	for o.Job(row.GetJobId()) != nil { // Users choose the IDs of their jobs, and could have taken the next one.

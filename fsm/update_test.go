@@ -109,3 +109,29 @@ func TestARevertReturnsWhomURLsAndPortsAdmit(t *testing.T) {
 		t.Errorf("the site is %v, and the port %v", site, claim)
 	}
 }
+
+func TestHaltedAppsRunAgainHoweverTheUpdateEnds(t *testing.T) {
+	halt := func(id string) *commandpb.UpdateAdvance {
+		return &commandpb.UpdateAdvance{Fence: fenceOf("update", 1), Step: updatepb.Step_STEP_HALT, DeploymentId: id}
+	}
+	for _, fail := range []func(*machine) *commandpb.Result{
+		func(m *machine) *commandpb.Result { return m.updateStep("update", updatepb.Step_STEP_FAIL) },
+		func(m *machine) *commandpb.Result {
+			return m.lead(&commandpb.JobExpire{Fence: fenceOf("update", 1), RestoreId: "restore"})
+		},
+	} {
+		m := newFollower(t)
+		job := m.startAlone("update", upOfAllApps())
+		m.refused(errs.Conflict, m.as(job, halt("v1")))
+		m.ok(m.updateStep("update", updatepb.Step_STEP_BEGIN))
+		m.refused(errs.NotFound, m.as(job, halt("other")))
+		m.ok(m.as(job, halt("v1")))
+		if got := m.heldBy().GetHalted(); !slices.Equal(got, []string{"v1"}) {
+			t.Errorf("halted: %v", got)
+		}
+		m.ok(fail(m))
+		if got := m.heldBy().GetHalted(); len(got) > 0 {
+			t.Errorf("still halted: %v", got)
+		}
+	}
+}

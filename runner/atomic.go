@@ -1,16 +1,18 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/runner/data"
-	"waypoint/runner/job"
+	"waypoint/runner/hold"
 	"waypoint/runner/projectfile"
 )
 
@@ -27,9 +29,11 @@ type atomicUpdate struct {
 	excused    sync.Map                 // has the IDs of the deployments that may wait for the end of the hold
 	project    *projectfile.Project     // nil unless the update deploys from a project
 	changing   []string                 // the names of the apps of that project that get new versions
+	stopper    *hold.Stopper            // nil while the update is reverted
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
 	interrupt context.CancelCauseFunc
 
+	isRehearsed bool // a rehearsal of the same builds has passed
 	// isForced lets a restore go on although its way back is incomplete, or its apps do not start.
 	isForced bool
 	unwell   error // what such a restore has found wrong with the apps
@@ -38,9 +42,16 @@ type atomicUpdate struct {
 	postponed []func(context.Context) error
 }
 
-// atomically holds the job's workspace, stops its apps, and calls change. Afterward it starts the apps that are still
+// atomicChange is what an atomic update does while its workspace is held.
+type atomicChange struct {
+	run         func(context.Context) error
+	unchanged   map[string]hold.Mode // see stopForChange
+	isRehearsed bool                 // see atomicUpdate
+}
+
+// atomically holds the job's workspace, stops its apps, and runs a change. Afterward it starts the apps that are still
 // stopped. Unless all of that succeeds and the apps keep running, all data and all releases return to what they were.
-func atomically(ctx context.Context, o *operation, change func(context.Context) error) error {
+func atomically(ctx context.Context, o *operation, change atomicChange) error {
 	if err := checkRevertible(ctx, o); err != nil {
 		return err
 	}
@@ -65,8 +76,11 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	defer interrupt(nil)
 	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, before: before, interrupt: interrupt}
 	u.isForced = o.Spec.IsForcedRestore()
+	u.isRehearsed = change.isRehearsed
+	u.stopper = newStopper(o, map[string]hold.Mode{})
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
+	err = cmp.Or(err, u.stopper.AwaitPlatform(func(*deploymentpb.Deployment) bool { return true }))
 	if err == nil {
 		err = o.Stage("commit", "", func() (string, error) { return "the workspace serves again", commit(changeCtx, o) })
 	}
@@ -84,17 +98,12 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 }
 
 // tryChange does all that comes before the commit.
-func tryChange(ctx context.Context, o *operation, change func(context.Context) error) error {
-	err := o.Stage("hold", "", func() (string, error) {
-		if err := beginHold(ctx, o); err != nil {
-			return "", err
-		}
-		return "requests, connections and schedules wait", awaitHeld(ctx, o)
-	})
+func tryChange(ctx context.Context, o *operation, change atomicChange) error {
+	err := o.Stage("hold", "", func() (string, error) { return "requests, connections and schedules wait", hold.Begin(ctx, o.Job) })
 	if err != nil {
 		return err
 	}
-	if err := o.Stage("stop apps", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
+	if err := o.Stage("stop apps", "", func() (string, error) { return stopForChange(ctx, o, change.unchanged) }); err != nil {
 		return err
 	}
 	c, err := data.TakeCheckpoint(ctx, o.Job)
@@ -106,13 +115,18 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 		if err := tolerateUnsaved(ctx, o, data.AwaitDurable(ctx, o.data(), c)); err != nil {
 			return "", err
 		}
-		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_CHANGE)
+		_, err := hold.Advance(ctx, o.Job, updatepb.Step_STEP_CHANGE)
 		return "a failure returns to backup " + c.GetId(), err
 	})
 	if err != nil {
 		return err
 	}
-	if err := change(ctx); err != nil {
+	// A container keeps its ports, and the mounts of the files that a restore replaces, although its command has halted.
+	isInTheWay := func(d *deploymentpb.Deployment) bool { return o.Spec.RollsBackData() || len(d.GetPorts()) > 0 }
+	if err := o.attempt.update.stopper.AwaitPlatform(isInTheWay); err != nil {
+		return fmt.Errorf("stop apps: %w", err)
+	}
+	if err := change.run(ctx); err != nil {
 		return err
 	}
 	err = resumeApps(ctx, o)
@@ -154,12 +168,12 @@ func commit(ctx context.Context, o *operation) error {
 			return err
 		}
 	}
-	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_COMMIT)
+	_, err := hold.Advance(ctx, o.Job, updatepb.Step_STEP_COMMIT)
 	if err == nil || errs.Is(err, errs.Conflict) {
 		return err
 	}
 	// The commit may have been applied, or may still be on its way. This step decides that for good.
-	left, failErr := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	left, failErr := hold.Advance(ctx, o.Job, updatepb.Step_STEP_FAIL)
 	if failErr != nil {
 		return fmt.Errorf("%w; %w", err, errUndecided)
 	}
@@ -170,19 +184,6 @@ func commit(ctx context.Context, o *operation) error {
 }
 
 var errUndecided = errors.New(`the cluster reverts the update unless it has got the commit: see "waypoint status"`)
-
-// advanceUpdate records a step of the job's update.
-func advanceUpdate(ctx context.Context, o *operation, step updatepb.Step) (*updatepb.AdvanceResponse, error) {
-	// A step that is interrupted could be applied after the next one.
-	ctx, cancel := job.RecordContext(ctx)
-	defer cancel()
-	api := updatepb.NewUpdateServiceClient(o.Conn)
-	answer, err := api.Advance(ctx, &updatepb.AdvanceRequest{Fence: o.Fence, Step: step})
-	if errs.Is(err, errs.Unimplemented) {
-		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
-	}
-	return answer, err
-}
 
 // afterCommit does something that a revert could not undo. Outside of an atomic update it calls fn at once.
 func afterCommit(ctx context.Context, o *operation, fn func(context.Context) error) error {

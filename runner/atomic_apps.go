@@ -2,26 +2,22 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/api/schedulepb"
 	"waypoint/errs"
-	"waypoint/internal/task"
-	"waypoint/runner/job"
+	"waypoint/runner/hold"
+	"waypoint/runner/order"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 )
 
 // This file stops and starts the apps of a held workspace. It needs no project file.
-
-// stopLimit is how long instances may stay connected after their platform has stopped them.
-const stopLimit = 30 * time.Second
 
 // servingDeployments returns those of the job's workspace, in the order in which they start.
 func servingDeployments(ctx context.Context, o *operation) ([]*deploymentpb.Deployment, error) {
@@ -35,31 +31,7 @@ func servingDeployments(ctx context.Context, o *operation) ([]*deploymentpb.Depl
 			list = append(list, d)
 		}
 	}
-	return inStartOrder(list), nil
-}
-
-// inStartOrder puts each deployment after those of the apps that it uses, and otherwise the oldest first. Among apps
-// that use each other, the one that waits for none to be ready comes first.
-func inStartOrder(list []*deploymentpb.Deployment) (ordered []*deploymentpb.Deployment) {
-	byID := func(a, b *deploymentpb.Deployment) int { return strings.Compare(a.GetId(), b.GetId()) }
-	left := slices.SortedFunc(slices.Values(list), byID)
-	for len(left) > 0 {
-		at := slices.IndexFunc(left, func(d *deploymentpb.Deployment) bool { return len(ofApps(left, d.GetUses())) == 0 })
-		if at < 0 {
-			at = max(0, slices.IndexFunc(left, func(d *deploymentpb.Deployment) bool {
-				return len(ofApps(left, d.GetSleepSpec().GetAfter())) == 0
-			}))
-		}
-		ordered = append(ordered, left[at])
-		left = slices.Delete(left, at, at+1)
-	}
-	return ordered
-}
-
-// ofApps returns the deployments of the apps with these names.
-func ofApps(list []*deploymentpb.Deployment, names []string) []*deploymentpb.Deployment {
-	isOther := func(d *deploymentpb.Deployment) bool { return !slices.Contains(names, d.GetApp().GetApp()) }
-	return slices.DeleteFunc(slices.Clone(list), isOther)
+	return order.ForStart(list), nil
 }
 
 // hasMade reports whether a deployment is one of the update's new versions. The update may be nil.
@@ -73,70 +45,52 @@ func (u *atomicUpdate) shouldRun(d *deploymentpb.Deployment) bool {
 	return !isRetired && !d.IsOver()
 }
 
-// together calls a function for all deployments of a list at the same time. The call for one begins when those for the
-// earlier ones that it follows have returned. Its error does not keep back the others.
-func together(list []*deploymentpb.Deployment, follows func(d, earlier *deploymentpb.Deployment) bool, call func(int) error) error {
-	failures := make([]error, len(list))
-	returned := make([]chan struct{}, len(list))
-	var calls task.WaitGroup
-	for i, d := range list {
-		returned[i] = make(chan struct{})
-		calls.Go(func() {
-			defer close(returned[i])
-			for j, earlier := range list[:i] {
-				if follows(d, earlier) {
-					<-returned[j]
-				}
-			}
-			failures[i] = task.Protect(func() error { return call(i) })
-		})
+// newStopper returns a stopper for the deployments of the job's workspace. The modes may be nil.
+func newStopper(o *operation, modes map[string]hold.Mode) *hold.Stopper {
+	stop := func(ctx context.Context, row *deploymentpb.Deployment) error {
+		d := o.deployment(row)
+		if err := stopHeld(ctx, d); err != nil && !d.lostWithSwarm(ctx, err) {
+			return err
+		}
+		return nil
 	}
-	calls.Wait()
-	return errors.Join(failures...)
+	return &hold.Stopper{Job: o.Job, Stop: stop, Modes: modes}
 }
 
-func uses(d, other *deploymentpb.Deployment) bool {
-	return slices.Contains(d.GetUses(), other.GetApp().GetApp())
-}
-
-// stopApps stops all deployments of the workspace together, but each before those that it uses.
+// stopApps has the platforms stop all deployments of the workspace.
 func stopApps(ctx context.Context, o *operation) (string, error) {
 	list, err := o.listDeployments(ctx, o.AppRef(""))
 	if err != nil {
 		return "", err
 	}
-	list = inStartOrder(list)
-	slices.Reverse(list)
-	isUsedBy := func(d, other *deploymentpb.Deployment) bool { return uses(other, d) }
-	err = together(list, isUsedBy, func(i int) error {
-		d := o.deployment(list[i])
-		if err := stopHeld(ctx, d); err != nil && !d.lostWithSwarm(ctx, err) {
-			return fmt.Errorf("v%d of %s: %w", d.row.GetSequence(), d.row.GetApp().GetApp(), err)
-		}
-		return nil
-	})
+	return newStopper(o, nil).StopAll(ctx, list)
+}
+
+// stopForChange stops the apps as far as the job's update needs. Unchanged has the modes of the apps that keep their
+// deployments, by name.
+func stopForChange(ctx context.Context, o *operation, unchanged map[string]hold.Mode) (string, error) {
+	u := o.attempt.update
+	list, err := o.listDeployments(ctx, o.AppRef(""))
 	if err != nil {
 		return "", err
 	}
-	return "no app runs", awaitDisconnected(ctx, o, list)
-}
-
-// awaitDisconnected waits until no instance of these deployments is connected. A swarm does not wait for the tasks on a
-// machine that it takes for down, although they may still reach a database.
-func awaitDisconnected(ctx context.Context, o *operation, list []*deploymentpb.Deployment) (err error) {
-	areGone := func() bool {
-		var answer *deploymentpb.ListInstancesResponse
-		answer, err = o.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: o.AppRef("")})
-		for _, i := range answer.GetInstances() {
-			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && containsID(list, i.GetDeploymentId()) {
-				err = errs.New(errs.Conflict, `instance %s of %s still runs: find it with "waypoint instance list", and stop it`,
-					shortID(i.GetId()), i.GetApp().GetApp())
-			}
-		}
-		return err == nil
+	serving, err := servingDeployments(ctx, o)
+	if err != nil {
+		return "", err
 	}
-	job.WaitUntil(ctx, stopLimit, areGone, job.Every(readyPoll))
-	return err
+	runs := o.runningSchedules(ctx, o.AppRef(""))
+	for _, d := range serving {
+		name := d.GetApp().GetApp()
+		// Only the end of its container stops a scheduled command.
+		hasRun := func(run *schedulepb.Run) bool { return run.GetApp().GetApp() == name }
+		if !slices.ContainsFunc(runs, hasRun) && !d.IsOver() && !d.IsTask() {
+			u.stopper.Modes[d.GetId()] = max(unchanged[name], hold.StopSoon)
+		}
+	}
+	for _, run := range runs {
+		o.warnOfRun(run)
+	}
+	return u.stopper.StopAll(ctx, list)
 }
 
 func stopHeld(ctx context.Context, d deployment) error {
@@ -180,7 +134,7 @@ func resumeUsed(ctx context.Context, p appPipeline) error {
 			names = append(names, d.GetUses()...)
 		}
 	}
-	used := ofApps(others, names)
+	used := order.OfApps(others, names)
 	if len(used) == 0 {
 		return nil
 	}
@@ -203,7 +157,7 @@ func needsUsedAtOnce(app *projectfile.App) bool {
 // for. The list is in start order. It goes on after a failure.
 func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
 	u := o.attempt.update
-	return together(list, uses, func(i int) error {
+	return order.Start(list, func(i int) error {
 		d := list[i]
 		if u.hasMade(d) || !u.shouldRun(d) {
 			return nil
@@ -218,11 +172,15 @@ func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deplo
 			own.Job = labeled
 		}
 		err := own.Stage("start", d.GetApp().GetApp(), func() (string, error) {
-			if err := awaitRunning(ctx, &own, ofApps(list[:i], d.GetSleepSpec().GetAfter())); err != nil {
+			if err := awaitRunning(ctx, &own, order.OfApps(list[:i], d.GetSleepSpec().GetAfter())); err != nil {
 				own.Printf("Warning: %v\n", err)
 			}
 			defer u.noteStart(d)
-			return describeDeployment(d), own.deployment(d).undoStop(ctx)
+			needsStart, err := u.stopper.Resume(ctx, d)
+			if err == nil && needsStart {
+				err = own.deployment(d).undoStop(ctx)
+			}
+			return describeDeployment(d), err
 		})
 		if errs.Is(err, errs.NotFound) {
 			return nil // An app of which the platform has nothing left will never start, so a revert must not wait for it.

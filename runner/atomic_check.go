@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,14 +19,22 @@ import (
 
 // This file refuses the atomic updates that a failure could not revert.
 
-// checkRevertible names all that the job's workspace has now, and that cannot be held, stopped or returned.
-// The blocks that the job is about to apply count in the place of their databases.
+// checkRevertible returns an error that has the results of findObstacles, if there are any.
 func checkRevertible(ctx context.Context, o *operation, blocks ...*projectfile.Database) error {
+	obstacles, err := findObstacles(ctx, o, blocks...)
+	if o.Spec.RollsBackData() && len(obstacles) > 0 {
+		return errs.New(errs.Conflict, "nothing was changed, because a failure could not be reverted: %s", strings.Join(obstacles, "; "))
+	}
+	return cmp.Or(err, refuseAtomic(obstacles))
+}
+
+// findObstacles names all that the job's workspace has now, and that cannot be held, stopped or returned.
+// The blocks that the job is about to apply count in the place of their databases.
+func findObstacles(ctx context.Context, o *operation, blocks ...*projectfile.Database) (obstacles []string, _ error) {
 	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.AppRef("")})
 	if err != nil {
-		return fmt.Errorf("list the apps: %w", err)
+		return nil, fmt.Errorf("list the apps: %w", err)
 	}
-	var obstacles []string
 	if o.Registration.GetPreview() != nil && o.Spec.Deploys() {
 		obstacles = append(obstacles, "a preview would get back the data from before its prepare command")
 	}
@@ -34,16 +43,13 @@ func checkRevertible(ctx context.Context, o *operation, blocks ...*projectfile.D
 			obstacles = append(obstacles, obstaclesOf(o.deployment(d), app.GetRelease().GetPlugin())...)
 		}
 	}
-	if o.Spec.RollsBackData() && len(obstacles) > 0 {
-		return errs.New(errs.Conflict, "nothing was changed, because a failure could not be reverted: %s", strings.Join(obstacles, "; "))
-	}
 	if o.Spec.RollsBackData() {
-		return nil
+		return obstacles, nil
 	}
 	api := databasepb.NewDatabaseServiceClient(o.Conn)
 	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: o.AppRef("")})
 	if err != nil {
-		return fmt.Errorf("list the databases: %w", err)
+		return nil, fmt.Errorf("list the databases: %w", err)
 	}
 	for _, block := range blocks {
 		obstacles = append(obstacles, obstaclesOfDatabase(block.Name, block.Use.Plugin, block.Cache)...)
@@ -55,7 +61,7 @@ func checkRevertible(ctx context.Context, o *operation, blocks ...*projectfile.D
 			obstacles = append(obstacles, obstaclesOfDatabase(db.Name(), db.GetSpec().GetEngine(), db.GetSpec().GetCache())...)
 		}
 	}
-	return refuseAtomic(obstacles)
+	return obstacles, nil
 }
 
 // checkPlanRevertible is checkRevertible for a deployment that is still to be made.
@@ -67,7 +73,11 @@ func checkPlanRevertible(s *deployStage, plan *plugin.Plan) error {
 		Demands: demandsRecord(plan.Demands),
 		Ports:   s.ports,
 	}
-	return refuseAtomic(obstaclesOf(s.deployment(planned), pluginName(s.app.Release)))
+	obstacles := obstaclesOf(s.deployment(planned), pluginName(s.app.Release))
+	if givesUpAtomic(s.pipeline, obstacles) {
+		return nil
+	}
+	return refuseAtomic(obstacles)
 }
 
 func refuseAtomic(obstacles []string) error {

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
 	"waypoint/runner/data"
+	"waypoint/runner/order"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/recipe"
 )
@@ -74,7 +75,7 @@ func (w *urlWaiter) findAwaited(ctx context.Context, v vitals) string {
 			continue
 		}
 		mayBeAwaited := w.d.attempt.update.excuses(other.GetReleased()) || (isUnaffected && len(other.GetUrls()) > 0)
-		if uses(w.d.row, other.GetReleased()) && mayBeAwaited {
+		if order.Uses(w.d.row, other.GetReleased()) && mayBeAwaited {
 			return other.GetApp().GetApp()
 		}
 		for _, address := range other.GetUrls() {

@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/runner/data"
+	"waypoint/runner/hold"
 	"waypoint/runner/plugin"
 )
 
@@ -35,7 +36,7 @@ func revertAfter(ctx context.Context, o *operation, failure error) error {
 	if errors.Is(failure, errUndecided) || ctx.Err() != nil {
 		return failure
 	}
-	left, err := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	left, err := hold.Advance(ctx, o.Job, updatepb.Step_STEP_FAIL)
 	if errs.Is(err, errs.Unimplemented) || (err == nil && left.GetUpdate() == nil) {
 		return failure
 	}
@@ -60,7 +61,7 @@ func revertAfter(ctx context.Context, o *operation, failure error) error {
 
 // runRevert is the job that reverts the update which another job has left behind.
 func runRevert(ctx context.Context, o *operation) error {
-	left, err := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	left, err := hold.Advance(ctx, o.Job, updatepb.Step_STEP_FAIL)
 	u := left.GetUpdate()
 	if u == nil {
 		return err
@@ -82,6 +83,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 	u := o.attempt.update
 	u.started.Clear()
 	u.retired.Clear()
+	u.stopper = nil
 	c := left.GetCheckpoint()
 	if id := left.GetUpdate().GetCheckpointId(); id != c.GetId() {
 		return errs.New(errs.NotFound, "backup %s no longer exists", id)
@@ -106,7 +108,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 			o.Printf("Warning: %v\n", err)
 		}
 		message, unwell = awaitEarlierVersions(ctx, o)
-		_, err = advanceUpdate(ctx, o, updatepb.Step_STEP_END)
+		_, err = hold.Advance(ctx, o.Job, updatepb.Step_STEP_END)
 		return message, err
 	})
 	if err == nil && unwell != nil {
@@ -156,7 +158,7 @@ func revertData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 	if err := data.Revert(ctx, o.data(), c, o.attempt.update.id); err != nil {
 		return err
 	}
-	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_RESTART)
+	_, err := hold.Advance(ctx, o.Job, updatepb.Step_STEP_RESTART)
 	return err
 }
 

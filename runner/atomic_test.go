@@ -326,3 +326,15 @@ func TestWhatCannotGoBackIsRefusedBeforeAnythingStops(t *testing.T) {
 		t.Errorf("the error for one app is %q", job.GetError())
 	}
 }
+
+func TestAtomicAutoGoesOnWithoutAWayBack(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t, 15*time.Second)
+	file := filepath.Join(j.dir, "waypoint.hcl")
+	text, err := os.ReadFile(file)
+	must.NoError(t, err)
+	must.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(text), "atomic = true", `atomic = "auto"`, 1)), 0o600))
+	j.changed = "web"
+	j.plan.Shared = []string{"directory /srv/mail"}
+	j.update(jobpb.State_STATE_SUCCEEDED, "+web2 -web1")
+}

@@ -10,7 +10,11 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/runner/buffered"
+	"waypoint/runner/hold"
+	"waypoint/runner/order"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 )
 
@@ -30,6 +34,38 @@ func isAtomic(p *pipeline) bool {
 	known := p.Registration
 	isFirst := len(known.GetDeployed().GetApps()) == 0
 	return p.Spec.GetAtomic() || (p.project.Atomic && !isFirst && !p.IsDisposable())
+}
+
+// decideAtomic makes the job of a project with atomic = "auto" atomic, if a failure could be reverted.
+func decideAtomic(ctx context.Context, p *pipeline) error {
+	if !p.project.AtomicIfPossible || p.Spec.GetAtomic() {
+		return nil
+	}
+	p.project.Atomic = p.Spec.GetApp() == "" && !p.Spec.GetKeepFailed() && p.Registration.GetNeedsCheckpoint()
+	if !isAtomic(p) {
+		return nil
+	}
+	obstacles, err := findObstacles(ctx, p.operation, p.project.Databases...)
+	if err != nil || givesUpAtomic(p, obstacles) {
+		return err
+	}
+	if err := (databaseStage{p.operation}).job().Archives().CheckReversible(ctx); err != nil {
+		givesUpAtomic(p, []string{err.Error()})
+	}
+	return nil
+}
+
+// givesUpAtomic lets a job with obstacles go on as a plain "up", if only atomic = "auto" has made it atomic.
+func givesUpAtomic(p *pipeline, obstacles []string) bool {
+	hasBegun := p.attempt.update != nil
+	if len(obstacles) == 0 || !p.project.AtomicIfPossible || p.Spec.GetAtomic() || hasBegun {
+		return false
+	}
+	if p.project.Atomic {
+		p.Printf("This deployment is not atomic, because %s.\n", obstacles[0])
+	}
+	p.project.Atomic = false
+	return true
 }
 
 // checkAtomicUp refuses what it can before anything is built.
@@ -61,7 +97,36 @@ func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orp
 	if !changes {
 		return deploy(ctx)
 	}
-	return atomically(ctx, p.operation, deploy)
+	if !isAtomic(p) { // See givesUpAtomic.
+		return withWayBack(p, func() error { return deploy(ctx) })
+	}
+	isUnchanged := func(app *projectfile.App) bool {
+		return p.prepared[app.Name] != nil && p.prepared[app.Name].same != nil
+	}
+	return atomically(ctx, p.operation, atomicChange{run: deploy, unchanged: stopModes(p, isUnchanged)})
+}
+
+// stopModes says how far the unchanged apps of an atomic update must stop. A database server stays if its files have all
+// that it has confirmed, and if only the apps of its workspace can reach it.
+func stopModes(p *pipeline, isUnchanged func(*projectfile.App) bool) map[string]hold.Mode {
+	modes := map[string]hold.Mode{}
+	durability := DurabilityOf(p.project, p.config.Plugins)
+	for _, app := range p.project.Apps {
+		if !isUnchanged(app) || networkOwner(app) != "" { // See stillUnchanged.
+			continue
+		}
+		modes[app.Name] = hold.Halt
+		described := describeBuffers(app, durability[app.Name], p.config.Plugins)
+		if p.replay != nil {
+			described.Image = p.replay.recipes[app.Name].GetOrigin().GetName()
+		}
+		var body docker.Body
+		isEnclosed := runsInDocker(appPipeline{p, app}) && app.Deploy.Use.Decode(&body, nil) == nil && len(body.Networks)+len(app.Ports) == 0
+		if isEnclosed && buffered.IsSafeServer(described) {
+			modes[app.Name] = hold.Stay
+		}
+	}
+	return modes
 }
 
 // retireOrphans removes the orphans, but not before the commit of an atomic update.
@@ -72,7 +137,7 @@ func retireOrphans(ctx context.Context, o *orphans) error {
 	}
 	serving, err := servingDeployments(ctx, o.operation)
 	for _, app := range o.apps {
-		for _, d := range ofApps(serving, []string{app.GetName()}) {
+		for _, d := range order.OfApps(serving, []string{app.GetName()}) {
 			u.retired.Store(d.GetId(), true)
 		}
 	}
@@ -153,7 +218,7 @@ func withUnchanged(ctx context.Context, p *pipeline, changed []*projectfile.App)
 	serving, err := servingDeployments(ctx, p.operation)
 	var all []*projectfile.App
 	for _, app := range p.project.Apps {
-		same := ofApps(serving, []string{app.Name})
+		same := order.OfApps(serving, []string{app.Name})
 		switch {
 		case slices.Contains(changed, app):
 			all = append(all, app)

@@ -57,7 +57,7 @@ func readVitals(ctx context.Context, o *operation, id string) (vitals, error) {
 		for _, i := range rows {
 			// A restart for a new configuration, such as the new address of a backend, begins a new counter.
 			v.crashes[i.GetId()+string(i.GetChildConfig())] = int(i.GetChildStarts())
-			v.hasRestarted = v.hasRestarted || i.GetChildStarts() > 1
+			v.hasRestarted = v.hasRestarted || i.GetChildStarts() > i.GetSleeps()+1
 			wasToEnd := i.GetAskedToEnd() || (row.MayEnd() && i.HasSucceeded())
 			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !wasToEnd {
 				v.crashes[id]++
@@ -138,8 +138,24 @@ func healthySince(ctx context.Context, o *operation, serving []*deploymentpb.Dep
 	return cmp.Or(since, time.Now())
 }
 
+// isProven reports whether the update's builds have passed a rehearsal, and each changed app has passed a check at its
+// first start. The update may be nil.
+func (u *atomicUpdate) isProven(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) bool {
+	if u == nil || !u.isRehearsed {
+		return false
+	}
+	return !slices.ContainsFunc(u.expectedReady(serving), func(d *deploymentpb.Deployment) bool {
+		if !u.hasMade(d) {
+			return false
+		}
+		v, err := readVitals(ctx, o, d.GetId())
+		isChecked := d.GetService().GetHealth() != nil || u.before[d.GetApp().GetApp()].hasWorked()
+		return err != nil || v.hasRestarted || !isChecked
+	})
+}
+
 // verifyApps waits until the changed apps have run for minHealthyTime, and all apps have stayed ready for minReadyTime.
-// An app that is not ready meanwhile begins the longer time anew. It fails as soon as an instance crashes.
+// Proven apps need only be ready. An app that is not ready meanwhile begins the longer time anew. It fails as soon as an instance crashes.
 func verifyApps(ctx context.Context, o *operation) (string, error) {
 	serving, err := servingDeployments(ctx, o)
 	if err != nil {
@@ -150,6 +166,11 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 	}
 	wanted := cmp.Or(o.config.minHealthyTime, minHealthyTime)
 	end := clock.Later(healthySince(ctx, o, serving).Add(wanted), time.Now().Add(min(wanted, minReadyTime)))
+	message := fmt.Sprintf("the apps are ready, and the changed ones have run for %s", wanted)
+	if o.attempt.update.isProven(ctx, o, serving) {
+		end = time.Time{}
+		message = "the apps are ready, and the changed ones have passed a rehearsal and their checks"
+	}
 	deadline := time.Now().Add(healthyDeadline)
 	crashes := map[string]int{}
 	for {
@@ -168,7 +189,7 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 			}
 		}
 		if time.Now().After(end) {
-			return fmt.Sprintf("the apps are ready, and the changed ones have run for %s", wanted), nil
+			return message, nil
 		}
 		if task.Sleep(ctx, readyPoll) != nil {
 			return "", context.Cause(ctx)

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/client/attach"
 	"waypoint/protocol"
+	"waypoint/runner/job"
 	"waypoint/version"
 )
 
@@ -111,7 +112,7 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 		s.runner.assign(s.running, kind.Assign)
 	case *runnerpb.Down_Cancel:
 		if a := s.runner.attempt(keyOf(kind.Cancel.GetFence())); a != nil {
-			a.stop(errCanceled)
+			a.stop(job.ErrCanceled)
 		}
 	case *runnerpb.Down_Renewed:
 		s.renewed(kind.Renewed)

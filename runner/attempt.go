@@ -41,7 +41,7 @@ type attempt struct {
 	margin time.Duration // how long before the end of its lease the attempt stops
 	log    *job.Log
 	assign *runnerpb.Assign // has the token for the job's calls, and the project's repository or stored files
-	report *jobpb.Report    // the result of an init job
+	report *jobpb.Report    // the result of an init job or a rehearsal
 	cancel context.CancelCauseFunc
 
 	tickets chan filesTicket // announces the user of a job that serves files
@@ -110,7 +110,7 @@ func (a *attempt) deadline() time.Time {
 func (a *attempt) stop(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.update != nil && errors.Is(cause, errCanceled) {
+	if a.update != nil && errors.Is(cause, job.ErrCanceled) {
 		a.update.interrupt(cause)
 		return
 	}
@@ -196,12 +196,11 @@ func (a *attempt) end(ctx context.Context, err error) {
 		a.runner.forget(a.key)
 		return
 	}
-	finish := &runnerpb.Finish{Fence: a.key.fence()}
+	finish := &runnerpb.Finish{Fence: a.key.fence(), Report: a.report}
 	switch {
 	case err == nil:
 		finish.State = jobpb.State_STATE_SUCCEEDED
-		finish.Report = a.report
-	case errors.Is(cause, errCanceled):
+	case errors.Is(cause, job.ErrCanceled):
 		finish.State = jobpb.State_STATE_CANCELED
 		finish.Error = cause.Error()
 	case errors.Is(err, errUnconfirmed):

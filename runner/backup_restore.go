@@ -125,7 +125,7 @@ func (s *backupRestore) checkAppsReturn(ctx context.Context) error {
 	if s.restore.Phase() != projectpb.Restore_PHASE_FETCHING {
 		return nil
 	}
-	recipes, missing := openRecipes(ctx, s.operation, s.restore.Work.GetCheckpoint())
+	recipes, missing := data.OpenRecipes(ctx, s.Job, s.restore.Work.GetCheckpoint())
 	for _, app := range slices.Sorted(maps.Keys(recipes)) {
 		r := recipes[app]
 		if r.GetTask() || s.restore.Images[r.GetImage()] != "" {

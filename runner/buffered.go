@@ -15,16 +15,10 @@ import (
 // volume yet.
 func bufferedWrites(project *projectfile.Project, apps []*projectfile.App, table *plugin.Table) (warnings []string) {
 	durability := DurabilityOf(project, table)
-	settings := map[string][]string{}
 	var clients []string
 	for _, app := range project.Apps {
-		lasting := durability[app.Name]
-		own := slices.Concat(slices.Sorted(maps.Values(lasting.Env)), slices.Sorted(maps.Values(app.Env)))
-		for _, file := range app.Files {
-			own = append(own, file.Content)
-		}
-		settings[app.Name] = own
-		clients = slices.Concat(clients, own, lasting.Command)
+		described := describeBuffers(app, durability[app.Name], table)
+		clients = slices.Concat(clients, described.Settings, described.Command)
 	}
 	for _, app := range apps {
 		lasting := durability[app.Name]
@@ -32,19 +26,26 @@ func bufferedWrites(project *projectfile.Project, apps []*projectfile.App, table
 		if app.Task || !expectsSafeWrites(project, lasting) {
 			continue
 		}
-		described := buffered.App{
-			Name:        app.Name,
-			Image:       namedImage(app, table),
-			Command:     lasting.Command,
-			Settings:    settings[app.Name],
-			NamesVolume: len(lasting.Data) > 0,
-		}
-		if advice := buffered.Advice(described, clients); advice != "" {
+		if advice := buffered.Advice(describeBuffers(app, lasting, table), clients); advice != "" {
 			warnings = append(warnings,
 				fmt.Sprintf("app %s can lose confirmed writes when its machine fails. It runs %s.", app.Name, advice))
 		}
 	}
 	return warnings
+}
+
+func describeBuffers(app *projectfile.App, lasting plugin.Durability, table *plugin.Table) buffered.App {
+	settings := slices.Concat(slices.Sorted(maps.Values(lasting.Env)), slices.Sorted(maps.Values(app.Env)))
+	for _, file := range app.Files {
+		settings = append(settings, file.Content)
+	}
+	return buffered.App{
+		Name:        app.Name,
+		Image:       namedImage(app, table),
+		Command:     lasting.Command,
+		Settings:    settings,
+		NamesVolume: len(lasting.Data) > 0,
+	}
 }
 
 // isForSetup reports whether an app finds settings or the scripts for its first start in a mount, and not its data.

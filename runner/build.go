@@ -103,6 +103,7 @@ func (s buildStage) push(ctx context.Context, built *plugin.Artifact) (pushed *p
 		if builtImage != nil && pushed.Image != nil {
 			pushed.Image.Built = builtImage.Digest
 		}
+		pushed.Bases = built.Bases
 		return pushed.Description, s.hooks(ctx, s.app.Registry, projectfile.After)
 	})
 	return pushed, err

@@ -41,7 +41,7 @@ type appCheck struct {
 	isStarting bool           // the fault is one that apps have while they start
 }
 
-// takeBaseline checks the serving apps, if the job deploys new versions. In a rehearsal, its command requests the paths.
+// takeBaseline checks the serving apps, if the job deploys new versions. In a fork, package rehearsal requests the paths.
 func takeBaseline(ctx context.Context, o *operation) (baseline, error) {
 	op := o.Spec.GetOperation()
 	if o.Spec.GetSkipChecks() || (op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_UPDATE) {
@@ -100,6 +100,9 @@ func (c *appCheck) measure(ctx context.Context, d deployment) {
 	}
 }
 
+// hasWorked reports whether there is anything to compare. The check may be nil.
+func (c *appCheck) hasWorked() bool { return c != nil && (c.hasPassed || len(c.paths) > 0) }
+
 // count returns a text such as "12 paths and 1 HEALTHCHECK".
 func (b baseline) count() string {
 	paths, checks := 0, 0
@@ -114,8 +117,7 @@ func (b baseline) count() string {
 
 // compare waits until the apps do all that they did before, and fails if they do not get there.
 func (b baseline) compare(ctx context.Context, o *operation) error {
-	hasWorked := func(c *appCheck) bool { return c.hasPassed || len(c.paths) > 0 }
-	if !slices.ContainsFunc(slices.Collect(maps.Values(b)), hasWorked) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(b)), (*appCheck).hasWorked) {
 		return nil
 	}
 	return o.Stage("compare", "", func() (string, error) {

@@ -256,8 +256,8 @@ func TestEveryAttributeOfAPluginIsConfined(t *testing.T) {
 	countConfined(t, got, plugins.Platforms)
 	countConfined(t, got, plugins.Releasers)
 	want := map[string]int{
-		"docker.Body": 53, "dockerfile.Body": 21, "execbuild.Body": 4, "external.Body": 2, "files.Body": 9, "kubernetes.Body": 64,
-		"kubernetes.ReleaseBody": 17, "local.Body": 7, "pack.Body": 7, "registry.PullBody": 16, "registry.PushBody": 15, "registry.RefBody": 3,
+		"docker.Body": 53, "dockerfile.Body": 22, "execbuild.Body": 4, "external.Body": 2, "files.Body": 9, "kubernetes.Body": 64,
+		"kubernetes.ReleaseBody": 17, "local.Body": 7, "pack.Body": 7, "registry.PullBody": 17, "registry.PushBody": 15, "registry.RefBody": 4,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the bodies have these numbers of attributes: %#v", got)

@@ -14,6 +14,7 @@ import (
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/tags"
 )
 
 // deployStage starts the instances of a new deployment and waits until they are ready.
@@ -210,6 +211,7 @@ func (s *deployStage) deployArtifact(
 		FileFormat:  s.project.Format(),
 	}
 	create.Storage.Database = s.origin.GetDatabase()
+	tags.NoteFollowed(create.Storage, s.origin)
 	if plan.HostBound {
 		create.Host = s.Host
 	}

@@ -78,6 +78,7 @@ func (f *projectFolder) load(
 		options.Sources = known.GetIsolation().GetSources()
 		options.AsSource = known.GetFork().GetIsRehearsal()
 		options.Legacy = legacyOf(known)
+		options.GuardsUpdates = known.GetGuardsUpdates()
 		options.Withheld = confine.Withheld(known)
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)

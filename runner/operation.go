@@ -12,6 +12,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/runner/data"
 	"waypoint/runner/databases/containers"
+	"waypoint/runner/imagecheck"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
@@ -95,9 +96,15 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
 		return data.BackUp(ctx, o.data())
 	case jobpb.Operation_OPERATION_OUTDATED:
-		return newImageCheck(o).run(ctx)
+		_, err := imagecheck.Run(ctx, o.Job)
+		return err
 	case jobpb.Operation_OPERATION_UPDATE:
 		return updateImages(ctx, o)
+	case jobpb.Operation_OPERATION_REHEARSE:
+		if o.Spec.RehearsesUpdate() {
+			return updateImages(ctx, o)
+		}
+		return rehearse(ctx, o, nil).Err
 	case jobpb.Operation_OPERATION_REDEPLOY:
 		return redeploy(ctx, o)
 	case jobpb.Operation_OPERATION_SWARM:

@@ -113,6 +113,9 @@ func (p *pipeline) runProject(ctx context.Context) error {
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}
+		if err := decideAtomic(ctx, p); err != nil {
+			return err
+		}
 		return withWayBack(p, func() error { return p.deployApps(ctx, apps) })
 	}
 	return p.runApps(ctx, apps)

@@ -2,22 +2,18 @@ package runner
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
 	"waypoint/errs"
-	"waypoint/runner/data"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/recipe"
 )
 
-// This file stores the recipes of deployments in the cluster, and reads them.
+// This file stores the recipes of deployments in the cluster.
 
 func recipeAPI(o *operation) recipepb.RecipeServiceClient {
 	return recipepb.NewRecipeServiceClient(o.Conn)
@@ -62,33 +58,4 @@ func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin
 	defer cancel()
 	_, err = recipeAPI(s.operation).Put(ctx, &recipepb.PutRequest{Fence: s.Fence, Recipe: row, Content: content})
 	return err
-}
-
-// openRecipes returns the recipes of the checkpoint that the job restores, by app. With an error, it returns those that
-// it could read. Without a checkpoint, it returns the recipes that serve.
-func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]recipe.Opened, error) {
-	rows, err := data.ListRecipes(ctx, o.Job, c)
-	if err != nil {
-		return nil, err
-	}
-	opened := map[string]recipe.Opened{}
-	isListed := map[string]bool{}
-	var failures []error
-	for _, row := range rows {
-		app := row.GetApp().GetApp()
-		isListed[app] = true
-		r, err := data.OpenRecipe(ctx, o.Job, row)
-		if err != nil {
-			failures = append(failures, fmt.Errorf("app %s: %w", app, err))
-			continue
-		}
-		opened[app] = r
-	}
-	for _, app := range c.GetApps() {
-		if !isListed[app.GetName()] {
-			failures = append(failures, errs.New(errs.NotFound, "v%d of %s cannot start without the project's files: "+
-				`deploy it with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.Spec.GetWorkspace()))
-		}
-	}
-	return opened, errors.Join(failures...)
 }

@@ -10,10 +10,11 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
 	"waypoint/errs"
-	"waypoint/internal/allowance"
+	"waypoint/runner/data"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/recipe"
+	"waypoint/runner/tags"
 )
 
 // recipeBuilder stands for the builder in the records of an image that comes from a recipe.
@@ -31,7 +32,7 @@ func deployRecipe(ctx context.Context, p appPipeline) error {
 	if r.GetScaled() && r.GetInstances() == 0 {
 		return p.skip("deploy", `it was scaled to 0 instances; "waypoint up" deploys it`)
 	}
-	ctx = recipeContext(ctx, p.operation, r)
+	ctx = data.RecipeContext(ctx, p.Job, r)
 	artifact, err := recipeArtifact(ctx, p)
 	if err != nil {
 		return err
@@ -43,15 +44,6 @@ func deployRecipe(ctx context.Context, p appPipeline) error {
 	return p.Stage("scale", p.app.Name, func() (string, error) {
 		return scaleStage{p.operation}.resize(ctx, d, r.GetInstances())
 	})
-}
-
-// recipeContext keeps the runner's logins from an image that a limited token has named.
-func recipeContext(ctx context.Context, o *operation, r recipe.Opened) context.Context {
-	forbidden := allowance.Forbidden(o.Registration.GetAllowances())
-	if r.GetConfined() && slices.Contains(forbidden, allowance.RunnerUser) {
-		return plugin.WithoutLogins(ctx, o.Spec.GetProject())
-	}
-	return ctx
 }
 
 // recipeArtifact runs the stage that takes the place of a build, unless it has run ahead.
@@ -69,7 +61,7 @@ func recipeArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact,
 		if err == nil && p.replay.restores() {
 			err = relaxPlacement(ctx, p, artifact)
 		}
-		return r.GetSourceImage(), err
+		return cmp.Or(artifact.GetDescription(), r.GetSourceImage()), err
 	})
 	return artifact, err
 }
@@ -108,7 +100,9 @@ func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deployme
 	newer, isUpdate := p.attempt.choices.LoadAndDelete(r.GetId()) // See pullBuild.
 	if isUpdate {
 		// As with "docker-ref", only the new recipe says which image the platform has made of the tag.
-		artifact.Image = &deploymentpb.Image{Name: r.GetOrigin().GetName(), Pushed: true}
+		origin := newer.(tags.Choice).Origin
+		artifact.Description = origin.GetName()
+		artifact.Image = &deploymentpb.Image{Name: cmp.Or(origin.GetFileName(), origin.GetName()), Pushed: true}
 		artifact.Origin = nil
 	}
 	isBuildOfTag := r.GetOrigin().GetName() != "" && image.GetName() == r.GetOrigin().GetId()

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/internal/statedir"
+	"waypoint/runner/data"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/recipe"
@@ -41,7 +42,7 @@ func (r *replay) isConfined(app string) bool { return r != nil && r.recipes[app]
 // databases. It runs no builds, tasks or hooks. An app that fails holds up only those that depend on it.
 // Only a rehearsal runs the tasks, because an update of its fork needs their recipes there.
 func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint, images map[string]string) error {
-	recipes, unreadable := openRecipes(ctx, o, c)
+	recipes, unreadable := data.OpenRecipes(ctx, o.Job, c)
 	if len(recipes) == 0 {
 		return unreadable
 	}

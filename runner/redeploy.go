@@ -10,6 +10,8 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/runner/data"
+	"waypoint/runner/order"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -21,7 +23,7 @@ func redeploy(ctx context.Context, o *operation) error {
 	if err != nil || len(lost) == 0 {
 		return err
 	}
-	recipes, failure := openRecipes(ctx, o, nil)
+	recipes, failure := data.OpenRecipes(ctx, o.Job, nil)
 	for _, d := range lost {
 		if _, isKnown := recipes[d.GetApp().GetApp()]; !isKnown {
 			failure = errors.Join(failure, errs.New(errs.NotFound, "v%d of %s cannot start without the project's files",
@@ -43,7 +45,7 @@ func redeploy(ctx context.Context, o *operation) error {
 	}
 	r := &replay{checkpoint: present, recipes: recipes}
 	return r.withPipeline(ctx, o, func(p *pipeline) error {
-		stays := func(app *projectfile.App) bool { return len(ofApps(lost, []string{app.Name})) == 0 }
+		stays := func(app *projectfile.App) bool { return len(order.OfApps(lost, []string{app.Name})) == 0 }
 		return errors.Join(p.startApps(ctx, slices.DeleteFunc(slices.Clone(p.project.Apps), stays)), failure)
 	})
 }

@@ -68,7 +68,7 @@ type wayBack struct {
 
 // frame is a data.Frame.
 func (w *wayBack) frame(ctx context.Context, install func(context.Context) error) error {
-	return atomically(ctx, w.operation, func(ctx context.Context) error {
+	change := func(ctx context.Context) error {
 		u := w.attempt.update
 		w.undo = u.checkpoint
 		if err := install(ctx); err != nil {
@@ -82,5 +82,6 @@ func (w *wayBack) frame(ctx context.Context, install func(context.Context) error
 			return nil
 		}
 		return u.tolerateApps(ctx, returnReleases(ctx, w.operation, w.to, w.images))
-	})
+	}
+	return atomically(ctx, w.operation, atomicChange{run: change})
 }

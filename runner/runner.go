@@ -65,7 +65,6 @@ type Config struct {
 // The causes for which an attempt is stopped.
 var (
 	errStopped   = errors.New("the runner was stopped")
-	errCanceled  = errors.New("the job was canceled")
 	errStale     = errors.New("the job has a newer attempt")
 	errLeaseLost = errors.New("the lease expired")
 )

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/internal/clock"
+	"waypoint/runner/data"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
@@ -33,6 +34,14 @@ func pullOf(p appPipeline) (string, plugin.PullPolicy) {
 		return puller.Pulls()
 	}
 	return "", ""
+}
+
+// followOf returns the attribute "follow" of an app's builder, or "".
+func followOf(p appPipeline) string {
+	if puller, ok := checkValues(&valueCheck{}, p.app.Build, p.config.Plugins.Builder).(plugin.Puller); ok {
+		return puller.Follows()
+	}
+	return ""
 }
 
 func runsInDocker(p appPipeline) bool {
@@ -65,7 +74,7 @@ func chooseImages(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 		if err != nil {
 			return err
 		}
-		if served.Origin.GetName() == "" && served.database() == "" {
+		if served.Origin.GetName() == "" && served.database() == "" && tags.Followed(served.storage, served.recipes, name) == "" {
 			continue
 		}
 		record, err := artifactAhead(ctx, s, apps)
@@ -118,6 +127,7 @@ func chooseImage(ctx context.Context, s *deployStage, record *deploymentpb.Artif
 	if err := served.checkDatabase(s.appPipeline, choice.Origin); err != nil {
 		return choice, err
 	}
+	choice.Origin.Follow = followOf(s.appPipeline)
 	s.attempt.choices.Store(record.GetId(), choice)
 	return choice, nil
 }
@@ -141,6 +151,11 @@ func newChoice(
 	_, policy := pullOf(s.appPipeline)
 	origin := originOf(record)
 	origin.PullPolicy = string(policy)
+	isExact := s.Spec.GetArtifactId() != "" && record.GetPlugin() != recipeBuilder // That of an update names the file's tag.
+	if newer := tags.Followed(served.storage, served.recipes, origin.GetName()); newer != "" && !isExact {
+		tag := tags.Tag{Name: newer, Login: artifact.Image.Login, Served: served.Served, Images: e.Images, Output: s.Output()}
+		return tag.KeepFollowed(ctx, origin)
+	}
 	if pinned := record.GetImage(); !buildPulls(s.app) && served.HasPinned(pinned.GetDigest()) {
 		name, _, _ := strings.Cut(pinned.GetName(), "@")
 		tag := tags.Tag{Name: name, Login: artifact.Image.Login, Served: served.Served, Images: e.Images, Output: s.Output()}
@@ -197,8 +212,11 @@ func buildPulls(app *projectfile.App) bool {
 	return app.Registry != nil || pluginName(app.Build) == "docker-pull"
 }
 
-// builtOrigin returns the origin of an artifact for which the stage "build" has pulled a tag, or else nil.
+// builtOrigin returns the origin of an artifact for which the stage "build" has pulled a tag or has used bases, or else nil.
 func builtOrigin(p appPipeline, artifact *plugin.Artifact) *deploymentpb.Origin {
+	if len(artifact.Bases) > 0 {
+		return tags.OfBases(artifact.Bases)
+	}
 	name, _ := pullOf(p)
 	if name == "" || !buildPulls(p.app) || artifact.Image == nil {
 		return nil
@@ -227,16 +245,18 @@ func keptArtifact(ctx context.Context, p appPipeline) (*deploymentpb.Artifact, e
 	return served.artifact, p.skip("build", fmt.Sprintf("%s serves already, and pull_policy is %q", name, policy))
 }
 
-// pullBuild pulls another build of a recipe's tag, and refuses another major version of a database. The next
+// pullBuild pulls another build of a recipe's image, and refuses another major version of a database. The next
 // deployment that the attempt makes from this recipe runs that build.
-func pullBuild(ctx context.Context, o *operation, r recipe.Opened, digest string) error {
-	ctx = recipeContext(ctx, o, r)
+func pullBuild(ctx context.Context, o *operation, r recipe.Opened, build *jobpb.Build) error {
+	ctx = data.RecipeContext(ctx, o.Job, r)
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	choice, err := recipeTag(o, e, r).Pull(ctx, digest)
+	tag := recipeTag(o, e, r)
+	tag.Name = build.GetImage()
+	choice, err := tag.Pull(ctx, build.GetDigest())
 	if err != nil {
 		return err
 	}
@@ -256,7 +276,7 @@ func recoverBuild(ctx context.Context, o *operation, r recipe.Opened) error {
 		return err
 	}
 	defer e.Close()
-	return recipeTag(o, e, r).Recover(recipeContext(ctx, o, r))
+	return recipeTag(o, e, r).Recover(data.RecipeContext(ctx, o.Job, r))
 }
 
 func recipeTag(o *operation, e *engine.Engine, r recipe.Opened) tags.Tag {

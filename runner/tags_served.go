@@ -21,11 +21,18 @@ type servedApp struct {
 	tags.Served
 	artifact *deploymentpb.Artifact // nil unless the app serves
 	storage  *deploymentpb.Storage  // also of a destroyed deployment, whose files stay
+	recipes  []*recipepb.Recipe     // of all apps that serve in the workspace
 	// oldServers says that the servers have no recipes, and drop the flag -allow-major from a job.
 	oldServers bool
 }
 
 func findServed(ctx context.Context, p appPipeline) (served servedApp, err error) {
+	list, err := recipeAPI(p.operation).List(ctx, &recipepb.ListRequest{})
+	served.oldServers = errs.Is(err, errs.Unimplemented)
+	if err != nil && !served.oldServers {
+		return served, fmt.Errorf("list the versions that serve: %w", err)
+	}
+	served.recipes = list.GetRecipes()
 	status, err := p.deployments.Status(ctx, &deploymentpb.StatusRequest{App: p.ref()})
 	if err != nil {
 		return served, fmt.Errorf("find the serving version of %s: %w", p.app.Name, err)
@@ -43,12 +50,7 @@ func findServed(ctx context.Context, p appPipeline) (served servedApp, err error
 		return served, fmt.Errorf("find the serving artifact of %s: %w", p.app.Name, err)
 	}
 	served.artifact = built.GetArtifact()
-	list, err := recipeAPI(p.operation).List(ctx, &recipepb.ListRequest{})
-	served.oldServers = errs.Is(err, errs.Unimplemented)
-	if err != nil && !served.oldServers {
-		return served, fmt.Errorf("list the versions that serve: %w", err)
-	}
-	for _, r := range list.GetRecipes() {
+	for _, r := range served.recipes {
 		if r.GetId() == d.GetId() && r.GetOrigin() != nil {
 			served.Served = tags.Served{Origin: r.GetOrigin(), Image: r.GetImage()}
 			return served, nil

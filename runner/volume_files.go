@@ -10,6 +10,7 @@ import (
 	"waypoint/client/files"
 	"waypoint/errs"
 	"waypoint/runner/data"
+	"waypoint/runner/job"
 )
 
 const (
@@ -61,7 +62,7 @@ func serveUser(ctx context.Context, o *operation, ticket filesTicket) error {
 	stopWatching := context.AfterFunc(ctx, func() { time.AfterFunc(farewellLimit, disconnect) })
 	defer stopWatching()
 	err = data.ServeFiles(ctx, o.data(), user, user)
-	if err != nil && errors.Is(context.Cause(ctx), errCanceled) {
+	if err != nil && errors.Is(context.Cause(ctx), job.ErrCanceled) {
 		err = errs.New(errs.Canceled, "job %s was canceled", o.Fence.GetJobId())
 	}
 	farewell := time.AfterFunc(farewellLimit, disconnect)

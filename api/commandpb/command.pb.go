@@ -5897,6 +5897,7 @@ type ProjectApply struct {
 	Files                  *projectpb.StoredFiles `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                          // names and sealed; since version 5
 	DeleteFiles            bool                   `protobuf:"varint,291,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`          // since version 5
 	IfVersion              *uint64                `protobuf:"varint,292,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`          // since version 5
+	GuardsUpdates          bool                   `protobuf:"varint,1000,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`   // since version 8
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -6020,6 +6021,13 @@ func (x *ProjectApply) GetIfVersion() uint64 {
 		return *x.IfVersion
 	}
 	return 0
+}
+
+func (x *ProjectApply) GetGuardsUpdates() bool {
+	if x != nil {
+		return x.GuardsUpdates
+	}
+	return false
 }
 
 // SecretsUpdate gives generated secrets their next values.
@@ -7977,6 +7985,7 @@ type InstanceUpdate struct {
 	LastExitCode  int32                      `protobuf:"varint,15,opt,name=last_exit_code,json=lastExitCode,proto3" json:"last_exit_code,omitempty"`
 	EndedNap      int64                      `protobuf:"varint,460,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"` // since node version 5, as is the next
 	Sleeps        uint32                     `protobuf:"varint,461,opt,name=sleeps,proto3" json:"sleeps,omitempty"`
+	Halted        bool                       `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"` // since node version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8128,6 +8137,13 @@ func (x *InstanceUpdate) GetSleeps() uint32 {
 		return x.Sleeps
 	}
 	return 0
+}
+
+func (x *InstanceUpdate) GetHalted() bool {
+	if x != nil {
+		return x.Halted
+	}
+	return false
 }
 
 // DeploymentsSleep makes deployments that are awake idle, and puts those that are idle to sleep. It does nothing if
@@ -12151,6 +12167,7 @@ type UpdateAdvance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	Step          updatepb.Step          `protobuf:"varint,2,opt,name=step,proto3,enum=waypoint.update.Step" json:"step,omitempty"`
+	DeploymentId  string                 `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // since node version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12197,6 +12214,13 @@ func (x *UpdateAdvance) GetStep() updatepb.Step {
 		return x.Step
 	}
 	return updatepb.Step(0)
+}
+
+func (x *UpdateAdvance) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
 }
 
 // CheckpointRecord records a checkpoint that a server has taken for the calling job.
@@ -13079,7 +13103,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\fcsr_key_hash\x18\x03 \x01(\fR\n" +
 	"csrKeyHash\x12\x16\n" +
 	"\x06serial\x18\x04 \x01(\tR\x06serial\x12*\n" +
-	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xd3\x04\n" +
+	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xfb\x04\n" +
 	"\fProjectApply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04apps\x18\x02 \x03(\tR\x04apps\x128\n" +
@@ -13094,7 +13118,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x12\"\n" +
 	"\fdelete_files\x18\xa3\x02 \x01(\bR\vdeleteFiles\x12#\n" +
 	"\n" +
-	"if_version\x18\xa4\x02 \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
+	"if_version\x18\xa4\x02 \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12&\n" +
+	"\x0eguards_updates\x18\xe8\a \x01(\bR\rguardsUpdatesB\r\n" +
 	"\v_if_version\"\x81\x01\n" +
 	"\rSecretsUpdate\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
@@ -13212,7 +13237,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x03url\x18\x04 \x01(\tR\x03url\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\"K\n" +
 	"\x0eInstanceAttach\x129\n" +
-	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\xbf\x04\n" +
+	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\xd8\x04\n" +
 	"\x0eInstanceUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1b\n" +
@@ -13234,7 +13259,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x04port\x18\x0e \x01(\rR\x04port\x12$\n" +
 	"\x0elast_exit_code\x18\x0f \x01(\x05R\flastExitCode\x12\x1c\n" +
 	"\tended_nap\x18\xcc\x03 \x01(\x03R\bendedNap\x12\x17\n" +
-	"\x06sleeps\x18\xcd\x03 \x01(\rR\x06sleeps\"\x9b\x01\n" +
+	"\x06sleeps\x18\xcd\x03 \x01(\rR\x06sleeps\x12\x17\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"\x9b\x01\n" +
 	"\x10DeploymentsSleep\x12O\n" +
 	"\vdeployments\x18\x01 \x03(\v2-.waypoint.command.DeploymentsSleep.DeploymentR\vdeployments\x1a6\n" +
 	"\n" +
@@ -13522,10 +13548,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rCopiesRestore\x129\n" +
 	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.RestoreRequestR\arequest\x12\x1f\n" +
 	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
-	"snapshotId\"l\n" +
+	"snapshotId\"\x92\x01\n" +
 	"\rUpdateAdvance\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\"\xa0\x02\n" +
+	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\x12$\n" +
+	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\"\xa0\x02\n" +
 	"\x10CheckpointRecord\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12?\n" +
 	"\n" +

@@ -515,7 +515,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55, 0}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56, 0}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -930,7 +930,13 @@ type Origin struct {
 	// database is the known database in the image, with its major version, such as "PostgreSQL 16".
 	Database string `protobuf:"bytes,6,opt,name=database,proto3" json:"database,omitempty"`
 	// added_paths are the paths at which files of the project were added to the image.
-	AddedPaths    []string `protobuf:"bytes,7,rep,name=added_paths,json=addedPaths,proto3" json:"added_paths,omitempty"`
+	AddedPaths []string `protobuf:"bytes,7,rep,name=added_paths,json=addedPaths,proto3" json:"added_paths,omitempty"`
+	// follow is the app's setting of that name.
+	Follow string `protobuf:"bytes,1000,opt,name=follow,proto3" json:"follow,omitempty"`
+	// file_name is the tag in the project file, if an update has taken a newer one. Name is then that newer tag.
+	FileName string `protobuf:"bytes,1001,opt,name=file_name,json=fileName,proto3" json:"file_name,omitempty"`
+	// bases are the images of registries from which the project has built this one.
+	Bases         []*Base `protobuf:"bytes,1002,rep,name=bases,proto3" json:"bases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1014,6 +1020,80 @@ func (x *Origin) GetAddedPaths() []string {
 	return nil
 }
 
+func (x *Origin) GetFollow() string {
+	if x != nil {
+		return x.Follow
+	}
+	return ""
+}
+
+func (x *Origin) GetFileName() string {
+	if x != nil {
+		return x.FileName
+	}
+	return ""
+}
+
+func (x *Origin) GetBases() []*Base {
+	if x != nil {
+		return x.Bases
+	}
+	return nil
+}
+
+// Base is the build of a tag that a Dockerfile names after FROM.
+type Base struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Base) Reset() {
+	*x = Base{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Base) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Base) ProtoMessage() {}
+
+func (x *Base) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Base.ProtoReflect.Descriptor instead.
+func (*Base) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Base) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Base) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 // Image is a container image.
 type Image struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1030,7 +1110,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1122,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1135,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Image) GetName() string {
@@ -1131,7 +1211,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1223,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1236,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Service) GetPort() uint32 {
@@ -1251,7 +1331,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1343,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1356,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{7}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HealthCheck) GetHttp() string {
@@ -1376,7 +1456,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1468,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1481,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Deployment) GetId() string {
@@ -1693,7 +1773,7 @@ type WayBack struct {
 
 func (x *WayBack) Reset() {
 	*x = WayBack{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1785,7 @@ func (x *WayBack) String() string {
 func (*WayBack) ProtoMessage() {}
 
 func (x *WayBack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1798,7 @@ func (x *WayBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WayBack.ProtoReflect.Descriptor instead.
 func (*WayBack) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WayBack) GetSnapshots() map[string]string {
@@ -1761,7 +1841,7 @@ type SleepSpec struct {
 
 func (x *SleepSpec) Reset() {
 	*x = SleepSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1853,7 @@ func (x *SleepSpec) String() string {
 func (*SleepSpec) ProtoMessage() {}
 
 func (x *SleepSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1866,7 @@ func (x *SleepSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SleepSpec.ProtoReflect.Descriptor instead.
 func (*SleepSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SleepSpec) GetIdle() *durationpb.Duration {
@@ -1825,7 +1905,7 @@ type Sleep struct {
 
 func (x *Sleep) Reset() {
 	*x = Sleep{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1917,7 @@ func (x *Sleep) String() string {
 func (*Sleep) ProtoMessage() {}
 
 func (x *Sleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1930,7 @@ func (x *Sleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
 func (*Sleep) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Sleep) GetState() SleepState {
@@ -1893,7 +1973,7 @@ type Backend struct {
 
 func (x *Backend) Reset() {
 	*x = Backend{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +1985,7 @@ func (x *Backend) String() string {
 func (*Backend) ProtoMessage() {}
 
 func (x *Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +1998,7 @@ func (x *Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backend.ProtoReflect.Descriptor instead.
 func (*Backend) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Backend) GetApp() string {
@@ -1958,7 +2038,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2050,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2063,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PortSpec) GetName() string {
@@ -2050,7 +2130,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2142,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2155,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -2136,7 +2216,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2228,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2241,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -2222,13 +2302,16 @@ type Storage struct {
 	MountedCopies []string               `protobuf:"bytes,4,rep,name=mounted_copies,json=mountedCopies,proto3" json:"mounted_copies,omitempty"` // IDs of the volumes with copies that it mounts, also read-only
 	TiedBy        string                 `protobuf:"bytes,5,opt,name=tied_by,json=tiedBy,proto3" json:"tied_by,omitempty"`                      // a plain volume or directory that keeps it on one machine, beside mounted_copies
 	Database      string                 `protobuf:"bytes,740,opt,name=database,proto3" json:"database,omitempty"`                              // that writes the files, as in Origin; unlike a recipe, it outlasts the deployment
+	// file_image and image are Origin.file_name and Origin.name, if an update has taken a newer tag. Since node version 8.
+	FileImage     string `protobuf:"bytes,1000,opt,name=file_image,json=fileImage,proto3" json:"file_image,omitempty"`
+	Image         string `protobuf:"bytes,1001,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2323,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2336,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Storage) GetShared() []string {
@@ -2298,6 +2381,20 @@ func (x *Storage) GetDatabase() string {
 	return ""
 }
 
+func (x *Storage) GetFileImage() string {
+	if x != nil {
+		return x.FileImage
+	}
+	return ""
+}
+
+func (x *Storage) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
 // Volume is a volume that belongs to a project in a workspace. It outlives the deployments that use it.
 type Volume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2319,7 +2416,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2428,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2441,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -2453,7 +2550,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2562,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2575,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Release) GetId() string {
@@ -2617,13 +2714,14 @@ type Instance struct {
 	CanSleep           bool                   `protobuf:"varint,460,opt,name=can_sleep,json=canSleep,proto3" json:"can_sleep,omitempty"`              // see waypoint.entrypoint.Hello
 	EndedNap           int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`              // see waypoint.entrypoint.ChildState
 	Sleeps             uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                  // likewise
+	Halted             bool                   `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"`                                 // likewise; since node version 8
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2733,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2746,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Instance) GetId() string {
@@ -2889,6 +2987,13 @@ func (x *Instance) GetSleeps() uint32 {
 	return 0
 }
 
+func (x *Instance) GetHalted() bool {
+	if x != nil {
+		return x.Halted
+	}
+	return false
+}
+
 // Home is a node to which an instance was attached, until the next one.
 type Home struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2900,7 +3005,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3017,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3030,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Home) GetNodeId() string {
@@ -2954,7 +3059,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3071,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3084,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -3015,7 +3120,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3132,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3145,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -3080,7 +3185,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3197,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3210,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -3127,7 +3232,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3244,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3257,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -3193,7 +3298,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3310,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3323,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -3246,7 +3351,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3363,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3376,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -3305,7 +3410,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3422,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3435,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -3357,7 +3462,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3474,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3487,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -3408,7 +3513,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3525,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3538,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -3455,7 +3560,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3572,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3585,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -3531,7 +3636,7 @@ type CreateDeploymentRequest struct {
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3648,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3661,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -3706,7 +3811,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3823,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3836,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -3786,7 +3891,7 @@ type StartDeploymentRequest struct {
 
 func (x *StartDeploymentRequest) Reset() {
 	*x = StartDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3903,7 @@ func (x *StartDeploymentRequest) String() string {
 func (*StartDeploymentRequest) ProtoMessage() {}
 
 func (x *StartDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3916,7 @@ func (x *StartDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*StartDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StartDeploymentRequest) GetId() string {
@@ -3850,7 +3955,7 @@ type StartDeploymentResponse struct {
 
 func (x *StartDeploymentResponse) Reset() {
 	*x = StartDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +3967,7 @@ func (x *StartDeploymentResponse) String() string {
 func (*StartDeploymentResponse) ProtoMessage() {}
 
 func (x *StartDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +3980,7 @@ func (x *StartDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*StartDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 type FinishDeploymentRequest struct {
@@ -3890,7 +3995,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +4007,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +4020,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -3955,7 +4060,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4072,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4085,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -4002,7 +4107,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4119,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4132,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -4053,7 +4158,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4065,7 +4170,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4078,7 +4183,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -4097,7 +4202,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4214,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4227,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -4143,7 +4248,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4260,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4273,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -4207,7 +4312,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4324,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4337,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -4281,7 +4386,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4398,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4411,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -4342,7 +4447,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4459,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4472,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -4407,7 +4512,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4524,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4432,7 +4537,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -4456,7 +4561,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4468,7 +4573,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4481,7 +4586,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -4528,7 +4633,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4645,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4658,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -4574,7 +4679,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4691,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4704,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -4633,7 +4738,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4750,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4763,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -4689,7 +4794,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4701,7 +4806,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4714,7 +4819,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -4769,7 +4874,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4886,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4899,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4824,7 +4929,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4941,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4954,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -4915,7 +5020,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +5032,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5045,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -5093,7 +5198,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5210,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5223,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -5198,7 +5303,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5315,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5328,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -5297,7 +5402,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5309,7 +5414,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5322,7 +5427,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Problem) GetKey() string {
@@ -5412,7 +5517,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5529,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5542,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Subject) GetKind() string {
@@ -5488,7 +5593,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5500,7 +5605,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5513,7 +5618,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Cause) GetKind() string {
@@ -5598,7 +5703,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5610,7 +5715,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5623,7 +5728,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Consequence) GetKind() string {
@@ -5673,7 +5778,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5685,7 +5790,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5698,7 +5803,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -5733,7 +5838,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5745,7 +5850,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5758,7 +5863,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -5788,7 +5893,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +5905,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +5918,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -5848,7 +5953,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5860,7 +5965,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5873,7 +5978,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -5892,7 +5997,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +6009,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +6022,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{63}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -5939,7 +6044,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6056,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6069,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{64}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -5997,7 +6102,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6114,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6127,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{65}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -6075,7 +6180,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x120\n" +
 	"\x05image\x18\t \x01(\v2\x1a.waypoint.deployment.ImageR\x05image\x124\n" +
-	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\"\xee\x01\n" +
+	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\"\xe4\x02\n" +
 	"\x06Origin\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x0e\n" +
@@ -6086,7 +6191,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\bdatabase\x18\x06 \x01(\tR\bdatabase\x12+\n" +
 	"\vadded_paths\x18\a \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\n" +
-	"addedPaths\"\xc6\x01\n" +
+	"addedPaths\x12\x17\n" +
+	"\x06follow\x18\xe8\a \x01(\tR\x06follow\x12#\n" +
+	"\tfile_name\x18\xe9\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\bfileName\x126\n" +
+	"\x05bases\x18\xea\a \x03(\v2\x19.waypoint.deployment.BaseB\x04\x80\xe1\x18\bR\x05bases\"9\n" +
+	"\x04Base\x12\x19\n" +
+	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xc6\x01\n" +
 	"\x05Image\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x16\n" +
@@ -6215,7 +6326,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x126\n" +
 	"\aoverlap\x18\x05 \x01(\x0e2\x1c.waypoint.deployment.OverlapR\aoverlap\x123\n" +
 	"\atimeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12<\n" +
-	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\xf0\x01\n" +
+	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\xb5\x02\n" +
 	"\aStorage\x12\"\n" +
 	"\x06shared\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x06shared\x12\x18\n" +
@@ -6223,7 +6334,10 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\avolumes\x18\x03 \x03(\v2\x1b.waypoint.deployment.VolumeB\x05\x80\xe1\x18\x80\x02R\avolumes\x12,\n" +
 	"\x0emounted_copies\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x02R\rmountedCopies\x12\x1e\n" +
 	"\atied_by\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06tiedBy\x12\x1b\n" +
-	"\bdatabase\x18\xe4\x05 \x01(\tR\bdatabase\"\x8e\x03\n" +
+	"\bdatabase\x18\xe4\x05 \x01(\tR\bdatabase\x12%\n" +
+	"\n" +
+	"file_image\x18\xe8\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\tfileImage\x12\x1c\n" +
+	"\x05image\x18\xe9\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\"\x8e\x03\n" +
 	"\x06Volume\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -6258,7 +6372,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"created_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x125\n" +
 	"\bended_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x12\n" +
 	"\x04data\x18\r \x01(\fR\x04data\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xc0\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xd9\n" +
 	"\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -6303,7 +6417,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\aaddress\x18\x1f \x01(\tR\aaddress\x12\x1c\n" +
 	"\tcan_sleep\x18\xcc\x03 \x01(\bR\bcanSleep\x12\x1c\n" +
 	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
-	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\"Q\n" +
+	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\x12\x17\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"Q\n" +
 	"\x04Home\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"j\n" +
@@ -6679,7 +6794,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
@@ -6695,261 +6810,263 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*Source)(nil),                    // 11: waypoint.deployment.Source
 	(*Artifact)(nil),                  // 12: waypoint.deployment.Artifact
 	(*Origin)(nil),                    // 13: waypoint.deployment.Origin
-	(*Image)(nil),                     // 14: waypoint.deployment.Image
-	(*Service)(nil),                   // 15: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 16: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 17: waypoint.deployment.Deployment
-	(*WayBack)(nil),                   // 18: waypoint.deployment.WayBack
-	(*SleepSpec)(nil),                 // 19: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 20: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 21: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 22: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 23: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 24: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 25: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 26: waypoint.deployment.Volume
-	(*Release)(nil),                   // 27: waypoint.deployment.Release
-	(*Instance)(nil),                  // 28: waypoint.deployment.Instance
-	(*Home)(nil),                      // 29: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 30: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 31: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 32: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 33: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 34: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 35: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 36: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 37: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 38: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 39: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 40: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 41: waypoint.deployment.CreateDeploymentResponse
-	(*StartDeploymentRequest)(nil),    // 42: waypoint.deployment.StartDeploymentRequest
-	(*StartDeploymentResponse)(nil),   // 43: waypoint.deployment.StartDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 44: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 45: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 46: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 47: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 48: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 49: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 50: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 51: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 52: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 53: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 54: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 55: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 56: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 57: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 58: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 59: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 60: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 61: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 62: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 63: waypoint.deployment.StatusResponse
-	(*Problem)(nil),                   // 64: waypoint.deployment.Problem
-	(*Subject)(nil),                   // 65: waypoint.deployment.Subject
-	(*Cause)(nil),                     // 66: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 67: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 68: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 69: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 70: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 71: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 72: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 73: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 74: waypoint.deployment.ScaleResponse
-	nil,                               // 75: waypoint.deployment.WayBack.SnapshotsEntry
-	nil,                               // 76: waypoint.deployment.AppStatus.UrlPortsEntry
-	(*apppb.Ref)(nil),                 // 77: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 78: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 79: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 80: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 81: waypoint.version.Build
+	(*Base)(nil),                      // 14: waypoint.deployment.Base
+	(*Image)(nil),                     // 15: waypoint.deployment.Image
+	(*Service)(nil),                   // 16: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 17: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 18: waypoint.deployment.Deployment
+	(*WayBack)(nil),                   // 19: waypoint.deployment.WayBack
+	(*SleepSpec)(nil),                 // 20: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 21: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 22: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 23: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 24: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 25: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 26: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 27: waypoint.deployment.Volume
+	(*Release)(nil),                   // 28: waypoint.deployment.Release
+	(*Instance)(nil),                  // 29: waypoint.deployment.Instance
+	(*Home)(nil),                      // 30: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 31: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 32: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 33: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 34: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 35: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 36: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 37: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 38: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 39: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 40: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 41: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 42: waypoint.deployment.CreateDeploymentResponse
+	(*StartDeploymentRequest)(nil),    // 43: waypoint.deployment.StartDeploymentRequest
+	(*StartDeploymentResponse)(nil),   // 44: waypoint.deployment.StartDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 45: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 46: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 47: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 48: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 49: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 50: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 51: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 52: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 53: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 54: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 55: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 56: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 57: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 58: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 59: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 60: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 61: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 62: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 63: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 64: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                   // 65: waypoint.deployment.Problem
+	(*Subject)(nil),                   // 66: waypoint.deployment.Subject
+	(*Cause)(nil),                     // 67: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 68: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 69: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 70: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 71: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 72: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 73: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 74: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 75: waypoint.deployment.ScaleResponse
+	nil,                               // 76: waypoint.deployment.WayBack.SnapshotsEntry
+	nil,                               // 77: waypoint.deployment.AppStatus.UrlPortsEntry
+	(*apppb.Ref)(nil),                 // 78: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 79: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 80: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 81: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 82: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	77,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	78,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	78,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	79,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	79,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	77,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	78,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	14,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	80,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	78,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	79,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	15,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	13,  // 10: waypoint.deployment.Artifact.origin:type_name -> waypoint.deployment.Origin
-	78,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
-	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	80,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	16,  // 14: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
-	80,  // 15: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
-	80,  // 16: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	80,  // 17: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	77,  // 18: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	9,   // 19: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
-	0,   // 20: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	78,  // 21: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 22: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	78,  // 23: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	15,  // 24: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	25,  // 25: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	24,  // 26: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	22,  // 27: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	79,  // 28: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	79,  // 29: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	39,  // 30: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	3,   // 31: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	21,  // 32: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	78,  // 33: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	19,  // 34: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	20,  // 35: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	1,   // 36: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	18,  // 37: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
-	78,  // 38: waypoint.deployment.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	75,  // 39: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
-	78,  // 40: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
-	80,  // 41: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 42: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	78,  // 43: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	77,  // 44: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	22,  // 45: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 46: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	77,  // 47: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 48: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	80,  // 49: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	80,  // 50: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	26,  // 51: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	78,  // 52: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 53: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	77,  // 54: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 55: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 56: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	78,  // 57: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 58: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	79,  // 59: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	77,  // 60: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 61: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	81,  // 62: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	78,  // 63: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 64: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	78,  // 65: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	78,  // 66: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	30,  // 67: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 68: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	78,  // 69: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	29,  // 70: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	26,  // 71: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	78,  // 72: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	78,  // 73: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	77,  // 74: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 75: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 76: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 77: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 78: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 79: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 80: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 81: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	77,  // 82: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 83: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	77,  // 84: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 85: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	77,  // 86: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 87: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 88: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	25,  // 89: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	24,  // 90: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	39,  // 91: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	22,  // 92: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 93: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	19,  // 94: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 95: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	17,  // 96: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 97: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 98: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 99: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 100: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 101: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	17,  // 102: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 103: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 104: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	77,  // 105: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	17,  // 106: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	77,  // 107: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 108: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	27,  // 109: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 110: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	27,  // 111: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	77,  // 112: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	27,  // 113: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	77,  // 114: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	28,  // 115: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	77,  // 116: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	77,  // 117: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 118: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	17,  // 119: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	27,  // 120: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	17,  // 121: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	76,  // 122: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
-	62,  // 123: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	26,  // 124: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	23,  // 125: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	78,  // 126: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	78,  // 127: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	61,  // 128: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	68,  // 129: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	66,  // 130: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	64,  // 131: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	65,  // 132: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 133: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	78,  // 134: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	77,  // 135: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	78,  // 136: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	67,  // 137: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	67,  // 138: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	77,  // 139: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	77,  // 140: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 141: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 142: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 143: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	31,  // 144: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	33,  // 145: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	35,  // 146: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	37,  // 147: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	40,  // 148: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	42,  // 149: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
-	44,  // 150: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	46,  // 151: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	48,  // 152: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	50,  // 153: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	52,  // 154: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	54,  // 155: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	56,  // 156: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	58,  // 157: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	60,  // 158: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	73,  // 159: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	71,  // 160: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	69,  // 161: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	32,  // 162: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	34,  // 163: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	36,  // 164: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	38,  // 165: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	41,  // 166: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	43,  // 167: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
-	45,  // 168: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	47,  // 169: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	49,  // 170: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	51,  // 171: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	53,  // 172: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	55,  // 173: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	57,  // 174: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	59,  // 175: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	63,  // 176: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	74,  // 177: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	72,  // 178: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	70,  // 179: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	162, // [162:180] is the sub-list for method output_type
-	144, // [144:162] is the sub-list for method input_type
-	144, // [144:144] is the sub-list for extension type_name
-	144, // [144:144] is the sub-list for extension extendee
-	0,   // [0:144] is the sub-list for field type_name
+	79,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
+	14,  // 12: waypoint.deployment.Origin.bases:type_name -> waypoint.deployment.Base
+	17,  // 13: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	81,  // 14: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	17,  // 15: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
+	81,  // 16: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
+	81,  // 17: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	81,  // 18: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	78,  // 19: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	9,   // 20: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	0,   // 21: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
+	79,  // 22: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 23: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	79,  // 24: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	16,  // 25: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	26,  // 26: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	25,  // 27: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	23,  // 28: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	80,  // 29: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	80,  // 30: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	40,  // 31: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	3,   // 32: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	22,  // 33: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	79,  // 34: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	20,  // 35: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	21,  // 36: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	1,   // 37: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
+	19,  // 38: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
+	79,  // 39: waypoint.deployment.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	76,  // 40: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
+	79,  // 41: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
+	81,  // 42: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 43: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	79,  // 44: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	78,  // 45: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	23,  // 46: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 47: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	78,  // 48: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 49: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	81,  // 50: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	81,  // 51: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	27,  // 52: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	79,  // 53: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 54: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	78,  // 55: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 56: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 57: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	79,  // 58: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 59: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	80,  // 60: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	78,  // 61: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 62: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	82,  // 63: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	79,  // 64: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	79,  // 65: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	79,  // 66: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	79,  // 67: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	31,  // 68: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 69: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	79,  // 70: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	30,  // 71: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	27,  // 72: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	79,  // 73: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	79,  // 74: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	78,  // 75: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 76: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 77: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 78: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 79: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 80: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 81: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 82: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	78,  // 83: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 84: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	78,  // 85: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 86: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	78,  // 87: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 88: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	16,  // 89: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	26,  // 90: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	25,  // 91: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	40,  // 92: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	23,  // 93: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 94: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	20,  // 95: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 96: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	18,  // 97: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 98: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 99: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 100: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 101: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 102: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	18,  // 103: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 104: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 105: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	78,  // 106: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	18,  // 107: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	78,  // 108: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 109: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	28,  // 110: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 111: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	28,  // 112: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	78,  // 113: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	28,  // 114: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	78,  // 115: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	29,  // 116: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	78,  // 117: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	78,  // 118: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 119: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	18,  // 120: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	28,  // 121: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	18,  // 122: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	77,  // 123: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	63,  // 124: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	27,  // 125: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	24,  // 126: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	79,  // 127: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	79,  // 128: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	62,  // 129: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	69,  // 130: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	67,  // 131: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	65,  // 132: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	66,  // 133: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 134: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	79,  // 135: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	78,  // 136: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	79,  // 137: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	68,  // 138: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	68,  // 139: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	78,  // 140: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	78,  // 141: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	18,  // 142: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 143: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 144: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	32,  // 145: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	34,  // 146: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	36,  // 147: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	38,  // 148: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	41,  // 149: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	43,  // 150: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
+	45,  // 151: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	47,  // 152: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	49,  // 153: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	51,  // 154: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	53,  // 155: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	55,  // 156: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	57,  // 157: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	59,  // 158: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	61,  // 159: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	74,  // 160: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	72,  // 161: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	70,  // 162: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	33,  // 163: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	35,  // 164: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	37,  // 165: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	39,  // 166: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	42,  // 167: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	44,  // 168: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
+	46,  // 169: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	48,  // 170: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	50,  // 171: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	52,  // 172: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	54,  // 173: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	56,  // 174: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	58,  // 175: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	60,  // 176: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	64,  // 177: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	75,  // 178: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	73,  // 179: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	71,  // 180: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	163, // [163:181] is the sub-list for method output_type
+	145, // [145:163] is the sub-list for method input_type
+	145, // [145:145] is the sub-list for extension type_name
+	145, // [145:145] is the sub-list for extension extendee
+	0,   // [0:145] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6963,7 +7080,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -495,6 +495,7 @@ type ChildState struct {
 	Asleep        bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"`                                 // the child is stopped, or being stopped, because of Down.sleep
 	EndedNap      int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`             // the entrypoint will not stop the child for this Sleep.nap, nor for a lower one
 	Sleeps        uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                 // how many children have been stopped for sleep
+	Halted        bool                   `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"`                                // asleep, and all processes of the child have ended; not before release 0.6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -618,6 +619,13 @@ func (x *ChildState) GetSleeps() uint32 {
 		return x.Sleeps
 	}
 	return 0
+}
+
+func (x *ChildState) GetHalted() bool {
+	if x != nil {
+		return x.Halted
+	}
+	return false
 }
 
 // Usage is the CPU and memory that an instance uses.
@@ -1079,6 +1087,7 @@ type Sleep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Nap           int64                  `protobuf:"varint,1,opt,name=nap,proto3" json:"nap,omitempty"` // see waypoint.deployment.Sleep
 	Asleep        bool                   `protobuf:"varint,2,opt,name=asleep,proto3" json:"asleep,omitempty"`
+	ForUpdate     bool                   `protobuf:"varint,1000,opt,name=for_update,json=forUpdate,proto3" json:"for_update,omitempty"` // an atomic update is the reason, and not a lack of requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1123,6 +1132,13 @@ func (x *Sleep) GetNap() int64 {
 func (x *Sleep) GetAsleep() bool {
 	if x != nil {
 		return x.Asleep
+	}
+	return false
+}
+
+func (x *Sleep) GetForUpdate() bool {
+	if x != nil {
+		return x.ForUpdate
 	}
 	return false
 }
@@ -1843,7 +1859,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\bLogBatch\x120\n" +
 	"\x05lines\x18\x01 \x03(\v2\x13.waypoint.logs.LineB\x05\x80\xe1\x18\x80 R\x05lines\x12#\n" +
 	"\rdropped_lines\x18\x02 \x01(\x04R\fdroppedLines\x12#\n" +
-	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\x83\x03\n" +
+	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\x9c\x03\n" +
 	"\n" +
 	"ChildState\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x16\n" +
@@ -1862,7 +1878,8 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	" \x03(\tB\x04\x80\xe1\x18\bR\tlistening\x12\x17\n" +
 	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x1c\n" +
 	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
-	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\"\xc9\x01\n" +
+	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\x12\x17\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"\xc9\x01\n" +
 	"\x05Usage\x12%\n" +
 	"\x0ecpu_millicores\x18\x01 \x01(\rR\rcpuMillicores\x120\n" +
 	"\x14cpu_limit_millicores\x18\x02 \x01(\rR\x12cpuLimitMillicores\x12!\n" +
@@ -1890,10 +1907,12 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\fserver_addrs\x18\x03 \x03(\tR\vserverAddrs\x12\x16\n" +
 	"\x06drains\x18\x04 \x01(\bR\x06drains\"!\n" +
 	"\aRestart\x12\x16\n" +
-	"\x06starts\x18\x01 \x01(\rR\x06starts\"1\n" +
+	"\x06starts\x18\x01 \x01(\rR\x06starts\"Q\n" +
 	"\x05Sleep\x12\x10\n" +
 	"\x03nap\x18\x01 \x01(\x03R\x03nap\x12\x16\n" +
-	"\x06asleep\x18\x02 \x01(\bR\x06asleep\"\xc8\x01\n" +
+	"\x06asleep\x18\x02 \x01(\bR\x06asleep\x12\x1e\n" +
+	"\n" +
+	"for_update\x18\xe8\a \x01(\bR\tforUpdate\"\xc8\x01\n" +
 	"\aConnect\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\fR\x06ticket\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x17\n" +

@@ -69,6 +69,7 @@ const (
 	Operation_OPERATION_VOLUME_CREATE     Operation = 860  // make empty volumes with copies; needs no project file; since node version 6
 	Operation_OPERATION_DATA_ROLLBACK     Operation = 720  // return the releases and the data of a workspace to a kept checkpoint; since node version 6
 	Operation_OPERATION_REDEPLOY          Operation = 1000 // deploy the recorded versions of the apps that have lost their swarm or a volume; since node version 8
+	Operation_OPERATION_REHEARSE          Operation = 1010 // try another operation in an offline fork, and remove that fork; since node version 8
 )
 
 // Enum value maps for Operation.
@@ -110,6 +111,7 @@ var (
 		860:  "OPERATION_VOLUME_CREATE",
 		720:  "OPERATION_DATA_ROLLBACK",
 		1000: "OPERATION_REDEPLOY",
+		1010: "OPERATION_REHEARSE",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":       0,
@@ -148,6 +150,7 @@ var (
 		"OPERATION_VOLUME_CREATE":     860,
 		"OPERATION_DATA_ROLLBACK":     720,
 		"OPERATION_REDEPLOY":          1000,
+		"OPERATION_REHEARSE":          1010,
 	}
 )
 
@@ -344,7 +347,7 @@ func (x FilesWork_Access) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FilesWork_Access.Descriptor instead.
 func (FilesWork_Access) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Step is what a part of a restore does for its volume.
@@ -400,7 +403,7 @@ func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CheckpointWork_Step.Descriptor instead.
 func (CheckpointWork_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9, 0}
 }
 
 type MachineWork_Action int32
@@ -458,7 +461,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -566,8 +569,8 @@ type Spec struct {
 	AllowMajor      []string               `protobuf:"bytes,740,rep,name=allow_major,json=allowMajor,proto3" json:"allow_major,omitempty"`             // apps that may start another major version of their database on its files
 	AskImages       bool                   `protobuf:"varint,741,opt,name=ask_images,json=askImages,proto3" json:"ask_images,omitempty"`               // end as canceled before any change if a tag has moved, unless the next field accepts that
 	AcceptedImages  []string               `protobuf:"bytes,742,rep,name=accepted_images,json=acceptedImages,proto3" json:"accepted_images,omitempty"` // messages of an earlier job's stages "image"
-	// rehearsal marks the two jobs of a rehearsal: the fork, which also starts the apps of its source offline, and the job
-	// that then deploys there. Since node version 6.
+	// rehearsal marks the jobs in the fork of a rehearsal: the one that makes it and starts the apps of its source offline,
+	// the one that deploys there, and the one that removes it. Since node version 6.
 	Rehearsal  bool            `protobuf:"varint,760,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
 	Fork       *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
 	Checkpoint *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
@@ -587,7 +590,17 @@ type Spec struct {
 	// If both times are equal, a restore fails without that very point. Runners before 0.5 ignore it.
 	JournalUntil *timestamppb.Timestamp `protobuf:"bytes,922,opt,name=journal_until,json=journalUntil,proto3" json:"journal_until,omitempty"`
 	// offline keeps the apps of a backup's copy from reaching anything outside. Since node version 8.
-	Offline       bool `protobuf:"varint,1000,opt,name=offline,proto3" json:"offline,omitempty"`
+	Offline bool `protobuf:"varint,1000,opt,name=offline,proto3" json:"offline,omitempty"`
+	// rehearsed is what OPERATION_REHEARSE tries with the other fields: "up" or an update.
+	Rehearsed Operation `protobuf:"varint,1010,opt,name=rehearsed,proto3,enum=waypoint.job.Operation" json:"rehearsed,omitempty"`
+	// rehearse_first lets an update begin with a rehearsal, where one is possible. Runners before 0.6 ignore it.
+	RehearseFirst bool `protobuf:"varint,1011,opt,name=rehearse_first,json=rehearseFirst,proto3" json:"rehearse_first,omitempty"`
+	// step_of is set for a job in the fork of a rehearsal. It names the attempt that waits for it, and with which it ends.
+	StepOf *deploymentpb.Fence `protobuf:"bytes,1012,opt,name=step_of,json=stepOf,proto3" json:"step_of,omitempty"`
+	// builds are what such a job updates to, without asking a registry.
+	Builds []*Build `protobuf:"bytes,1013,rep,name=builds,proto3" json:"builds,omitempty"`
+	// follow takes the place of waypoint.outdated.Window.follow for one update.
+	Follow        string `protobuf:"bytes,1014,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -965,6 +978,102 @@ func (x *Spec) GetOffline() bool {
 	return false
 }
 
+func (x *Spec) GetRehearsed() Operation {
+	if x != nil {
+		return x.Rehearsed
+	}
+	return Operation_OPERATION_UNSPECIFIED
+}
+
+func (x *Spec) GetRehearseFirst() bool {
+	if x != nil {
+		return x.RehearseFirst
+	}
+	return false
+}
+
+func (x *Spec) GetStepOf() *deploymentpb.Fence {
+	if x != nil {
+		return x.StepOf
+	}
+	return nil
+}
+
+func (x *Spec) GetBuilds() []*Build {
+	if x != nil {
+		return x.Builds
+	}
+	return nil
+}
+
+func (x *Spec) GetFollow() string {
+	if x != nil {
+		return x.Follow
+	}
+	return ""
+}
+
+// Build is what an update gives an app.
+type Build struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Image         string                 `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"` // with its tag, which may be a newer one than that which serves
+	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Build) Reset() {
+	*x = Build{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Build) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Build) ProtoMessage() {}
+
+func (x *Build) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Build.ProtoReflect.Descriptor instead.
+func (*Build) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Build) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Build) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *Build) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 // BackupWork says more about the backup of a workspace. Since node version 7.
 type BackupWork struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -981,7 +1090,7 @@ type BackupWork struct {
 
 func (x *BackupWork) Reset() {
 	*x = BackupWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1102,7 @@ func (x *BackupWork) String() string {
 func (*BackupWork) ProtoMessage() {}
 
 func (x *BackupWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1115,7 @@ func (x *BackupWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWork.ProtoReflect.Descriptor instead.
 func (*BackupWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupWork) GetReason() backuppb.Reason {
@@ -1061,7 +1170,7 @@ type RestoreWork struct {
 
 func (x *RestoreWork) Reset() {
 	*x = RestoreWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1182,7 @@ func (x *RestoreWork) String() string {
 func (*RestoreWork) ProtoMessage() {}
 
 func (x *RestoreWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1195,7 @@ func (x *RestoreWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreWork.ProtoReflect.Descriptor instead.
 func (*RestoreWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RestoreWork) GetVolume() string {
@@ -1157,7 +1266,7 @@ type ImportWork struct {
 
 func (x *ImportWork) Reset() {
 	*x = ImportWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1278,7 @@ func (x *ImportWork) String() string {
 func (*ImportWork) ProtoMessage() {}
 
 func (x *ImportWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1291,7 @@ func (x *ImportWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportWork.ProtoReflect.Descriptor instead.
 func (*ImportWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ImportWork) GetSource() string {
@@ -1212,7 +1321,7 @@ type ImportedImage struct {
 
 func (x *ImportedImage) Reset() {
 	*x = ImportedImage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1333,7 @@ func (x *ImportedImage) String() string {
 func (*ImportedImage) ProtoMessage() {}
 
 func (x *ImportedImage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1346,7 @@ func (x *ImportedImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedImage.ProtoReflect.Descriptor instead.
 func (*ImportedImage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ImportedImage) GetApp() string {
@@ -1283,7 +1392,7 @@ type FilesWork struct {
 
 func (x *FilesWork) Reset() {
 	*x = FilesWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1404,7 @@ func (x *FilesWork) String() string {
 func (*FilesWork) ProtoMessage() {}
 
 func (x *FilesWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1417,7 @@ func (x *FilesWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesWork.ProtoReflect.Descriptor instead.
 func (*FilesWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FilesWork) GetAccess() FilesWork_Access {
@@ -1348,7 +1457,7 @@ type FilesRestore struct {
 
 func (x *FilesRestore) Reset() {
 	*x = FilesRestore{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1469,7 @@ func (x *FilesRestore) String() string {
 func (*FilesRestore) ProtoMessage() {}
 
 func (x *FilesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1482,7 @@ func (x *FilesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesRestore.ProtoReflect.Descriptor instead.
 func (*FilesRestore) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FilesRestore) GetToPath() string {
@@ -1437,7 +1546,7 @@ type CheckpointWork struct {
 
 func (x *CheckpointWork) Reset() {
 	*x = CheckpointWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1558,7 @@ func (x *CheckpointWork) String() string {
 func (*CheckpointWork) ProtoMessage() {}
 
 func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1571,7 @@ func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointWork.ProtoReflect.Descriptor instead.
 func (*CheckpointWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckpointWork) GetId() string {
@@ -1570,7 +1679,7 @@ type ForkWork struct {
 
 func (x *ForkWork) Reset() {
 	*x = ForkWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1691,7 @@ func (x *ForkWork) String() string {
 func (*ForkWork) ProtoMessage() {}
 
 func (x *ForkWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1704,7 @@ func (x *ForkWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
 func (*ForkWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ForkWork) GetFrom() string {
@@ -1634,7 +1743,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1755,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1768,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -1707,7 +1816,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1828,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1841,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -1804,7 +1913,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1925,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1938,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Lost) GetJobId() string {
@@ -1869,7 +1978,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1990,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2003,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Stage) GetName() string {
@@ -1968,7 +2077,7 @@ type Job struct {
 	UnstartedAttempts uint32                 `protobuf:"varint,20,opt,name=unstarted_attempts,json=unstartedAttempts,proto3" json:"unstarted_attempts,omitempty"` // that their runners never started; they do not count against max_attempts
 	Actor             *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
 	Commit            string                 `protobuf:"bytes,410,opt,name=commit,proto3" json:"commit,omitempty"`            // that its runner has found, if the spec names only a branch or tag; since node version 5
-	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`            // of an init job that has succeeded
+	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`            // of an init job that has succeeded, or of a rehearsal
 	Interrupted       bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it has failed because its runner or a service was away, so another try may succeed
 	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"`         // the token that has submitted it is limited to workspaces; since node version 5
 	Confined          bool                   `protobuf:"varint,560,opt,name=confined,proto3" json:"confined,omitempty"`       // a token that is limited to projects or workspaces has caused it; since node version 6
@@ -1982,7 +2091,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2103,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2116,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Job) GetId() string {
@@ -2201,16 +2310,17 @@ type Report struct {
 	Survives      []string               `protobuf:"bytes,4,rep,name=survives,proto3" json:"survives,omitempty"`
 	Backups       []string               `protobuf:"bytes,5,rep,name=backups,proto3" json:"backups,omitempty"`
 	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Refused       []string               `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"` // by "up", besides missing values
-	Inputs        []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`   // the required ones first
-	Commit        string                 `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`   // that was checked; empty unless the files are from a repository
+	Refused       []string               `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`        // by "up", besides missing values
+	Inputs        []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`          // the required ones first
+	Commit        string                 `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`          // that was checked; empty unless the files are from a repository
+	Rehearsal     *Rehearsal             `protobuf:"bytes,1010,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"` // the only field that a rehearsal sets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2332,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2345,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Report) GetFiles() []string {
@@ -2301,6 +2411,82 @@ func (x *Report) GetCommit() string {
 	return ""
 }
 
+func (x *Report) GetRehearsal() *Rehearsal {
+	if x != nil {
+		return x.Rehearsal
+	}
+	return nil
+}
+
+// Rehearsal is the result of a rehearsal whose deployment has succeeded.
+type Rehearsal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seconds       float64                `protobuf:"fixed64,1,opt,name=seconds,proto3" json:"seconds,omitempty"` // for which apps were deployed and released, with migrations and without builds
+	Paths         []*Rehearsal_Path      `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	Gap           string                 `protobuf:"bytes,3,opt,name=gap,proto3" json:"gap,omitempty"`   // for display: which requests of visitors were not repeated
+	Data          string                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"` // for display: which files and rows were compared
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rehearsal) Reset() {
+	*x = Rehearsal{}
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rehearsal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rehearsal) ProtoMessage() {}
+
+func (x *Rehearsal) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rehearsal.ProtoReflect.Descriptor instead.
+func (*Rehearsal) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Rehearsal) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *Rehearsal) GetPaths() []*Rehearsal_Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Rehearsal) GetGap() string {
+	if x != nil {
+		return x.Gap
+	}
+	return ""
+}
+
+func (x *Rehearsal) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
 // Input is a variable to which users can give a value. A report has no values, because viewers read it.
 type Input struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2316,7 +2502,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2514,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2527,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Input) GetName() string {
@@ -2398,7 +2584,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2596,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2609,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -2453,7 +2639,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2651,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2664,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Output) GetJobId() string {
@@ -2520,7 +2706,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2718,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2731,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -2578,7 +2764,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2776,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2789,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -2622,7 +2808,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2820,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2833,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetRequest) GetId() string {
@@ -2666,7 +2852,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2864,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[22]
+	mi := &file_api_jobpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2877,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -2715,7 +2901,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2913,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[23]
+	mi := &file_api_jobpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2926,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{23}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2795,7 +2981,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[24]
+	mi := &file_api_jobpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2993,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[24]
+	mi := &file_api_jobpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +3006,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{24}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -2848,7 +3034,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[25]
+	mi := &file_api_jobpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +3046,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[25]
+	mi := &file_api_jobpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +3059,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{25}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -2912,7 +3098,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[26]
+	mi := &file_api_jobpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +3110,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[26]
+	mi := &file_api_jobpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +3123,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{26}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -2985,7 +3171,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[27]
+	mi := &file_api_jobpb_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3183,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[27]
+	mi := &file_api_jobpb_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3196,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{27}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -3036,7 +3222,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[28]
+	mi := &file_api_jobpb_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3048,7 +3234,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[28]
+	mi := &file_api_jobpb_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3061,7 +3247,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{28}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -3069,6 +3255,115 @@ func (x *CancelResponse) GetJob() *Job {
 		return x.Job
 	}
 	return nil
+}
+
+// Path is a request, and the statuses of its answers. A status is 0 if there was no answer.
+type Rehearsal_Path struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"` // the extra port of the app that the URL leads to, or 0
+	Production    int32                  `protobuf:"varint,4,opt,name=production,proto3" json:"production,omitempty"`
+	Before        int32                  `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`
+	After         int32                  `protobuf:"varint,6,opt,name=after,proto3" json:"after,omitempty"`
+	EndBefore     string                 `protobuf:"bytes,7,opt,name=end_before,json=endBefore,proto3" json:"end_before,omitempty"` // where redirects have led; empty without one
+	EndAfter      string                 `protobuf:"bytes,8,opt,name=end_after,json=endAfter,proto3" json:"end_after,omitempty"`
+	Worse         bool                   `protobuf:"varint,9,opt,name=worse,proto3" json:"worse,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rehearsal_Path) Reset() {
+	*x = Rehearsal_Path{}
+	mi := &file_api_jobpb_job_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rehearsal_Path) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rehearsal_Path) ProtoMessage() {}
+
+func (x *Rehearsal_Path) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rehearsal_Path.ProtoReflect.Descriptor instead.
+func (*Rehearsal_Path) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17, 0}
+}
+
+func (x *Rehearsal_Path) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Rehearsal_Path) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *Rehearsal_Path) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *Rehearsal_Path) GetProduction() int32 {
+	if x != nil {
+		return x.Production
+	}
+	return 0
+}
+
+func (x *Rehearsal_Path) GetBefore() int32 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *Rehearsal_Path) GetAfter() int32 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *Rehearsal_Path) GetEndBefore() string {
+	if x != nil {
+		return x.EndBefore
+	}
+	return ""
+}
+
+func (x *Rehearsal_Path) GetEndAfter() string {
+	if x != nil {
+		return x.EndAfter
+	}
+	return ""
+}
+
+func (x *Rehearsal_Path) GetWorse() bool {
+	if x != nil {
+		return x.Worse
+	}
+	return false
 }
 
 var File_api_jobpb_job_proto protoreflect.FileDescriptor
@@ -3082,7 +3377,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf4\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x12\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -3144,13 +3439,22 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\vskip_checks\x18\x99\a \x01(\bR\n" +
 	"skipChecks\x12@\n" +
 	"\rjournal_until\x18\x9a\a \x01(\v2\x1a.google.protobuf.TimestampR\fjournalUntil\x12\x19\n" +
-	"\aoffline\x18\xe8\a \x01(\bR\aoffline\x1a<\n" +
+	"\aoffline\x18\xe8\a \x01(\bR\aoffline\x126\n" +
+	"\trehearsed\x18\xf2\a \x01(\x0e2\x17.waypoint.job.OperationR\trehearsed\x12&\n" +
+	"\x0erehearse_first\x18\xf3\a \x01(\bR\rrehearseFirst\x124\n" +
+	"\astep_of\x18\xf4\a \x01(\v2\x1a.waypoint.deployment.FenceR\x06stepOf\x123\n" +
+	"\x06builds\x18\xf5\a \x03(\v2\x13.waypoint.job.BuildB\x05\x80\xe1\x18\x80\x02R\x06builds\x12\x17\n" +
+	"\x06follow\x18\xf6\a \x01(\tR\x06follow\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x96\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"N\n" +
+	"\x05Build\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1b\n" +
+	"\x05image\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\x96\x01\n" +
 	"\n" +
 	"BackupWork\x12/\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x17.waypoint.backup.ReasonR\x06reason\x12\x1f\n" +
@@ -3284,7 +3588,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\x12\x1b\n" +
 	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\x12*\n" +
 	"\x10tested_workspace\x18\x84\a \x01(\tR\x0ftestedWorkspace\x12@\n" +
-	"\rprogressed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fprogressedAt\"\xd4\x02\n" +
+	"\rprogressed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fprogressedAt\"\x8c\x03\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +
@@ -3301,7 +3605,26 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\arefused\x18\a \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\arefused\x122\n" +
 	"\x06inputs\x18\b \x03(\v2\x13.waypoint.job.InputB\x05\x80\xe1\x18\x80\x02R\x06inputs\x12\x16\n" +
-	"\x06commit\x18\t \x01(\tR\x06commit\"\xb2\x01\n" +
+	"\x06commit\x18\t \x01(\tR\x06commit\x126\n" +
+	"\trehearsal\x18\xf2\a \x01(\v2\x17.waypoint.job.RehearsalR\trehearsal\"\x89\x03\n" +
+	"\tRehearsal\x12\x18\n" +
+	"\aseconds\x18\x01 \x01(\x01R\aseconds\x128\n" +
+	"\x05paths\x18\x02 \x03(\v2\x1c.waypoint.job.Rehearsal.PathB\x04\x80\xe1\x18@R\x05paths\x12\x17\n" +
+	"\x03gap\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x12\x19\n" +
+	"\x04data\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04data\x1a\xf3\x01\n" +
+	"\x04Path\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x17\n" +
+	"\x03url\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03url\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\x12\x1e\n" +
+	"\n" +
+	"production\x18\x04 \x01(\x05R\n" +
+	"production\x12\x16\n" +
+	"\x06before\x18\x05 \x01(\x05R\x06before\x12\x14\n" +
+	"\x05after\x18\x06 \x01(\x05R\x05after\x12$\n" +
+	"\n" +
+	"end_before\x18\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\tendBefore\x12\"\n" +
+	"\tend_after\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\bendAfter\x12\x14\n" +
+	"\x05worse\x18\t \x01(\bR\x05worse\"\xb2\x01\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\vdescription\x12\x1a\n" +
@@ -3355,7 +3678,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xd4\a\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xed\a\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -3393,7 +3716,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x10OPERATION_UPDATE\x10\xef\x05\x12\x1c\n" +
 	"\x17OPERATION_VOLUME_CREATE\x10\xdc\x06\x12\x1c\n" +
 	"\x17OPERATION_DATA_ROLLBACK\x10\xd0\x05\x12\x17\n" +
-	"\x12OPERATION_REDEPLOY\x10\xe8\a*~\n" +
+	"\x12OPERATION_REDEPLOY\x10\xe8\a\x12\x17\n" +
+	"\x12OPERATION_REHEARSE\x10\xf2\a*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -3407,7 +3731,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x13STAGE_STATE_RUNNING\x10\x01\x12\x19\n" +
 	"\x15STAGE_STATE_SUCCEEDED\x10\x02\x12\x16\n" +
 	"\x12STAGE_STATE_FAILED\x10\x03\x12\x17\n" +
-	"\x13STAGE_STATE_SKIPPED\x10\x042\xa1\x03\n" +
+	"\x13STAGE_STATE_SKIPPED\x10\x042\xa2\x03\n" +
 	"\n" +
 	"JobService\x12R\n" +
 	"\x06Submit\x12\x1b.waypoint.job.SubmitRequest\x1a\x1c.waypoint.job.SubmitResponse\"\r\xea\xe0\x18\t\n" +
@@ -3416,9 +3740,10 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x03\x02\x03\x06\x10\x02\x18\x01(\x01\x12M\n" +
 	"\x04List\x12\x19.waypoint.job.ListRequest\x1a\x1a.waypoint.job.ListResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
-	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12Q\n" +
-	"\x05Watch\x12\x1a.waypoint.job.WatchRequest\x1a\x1b.waypoint.job.WatchResponse\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x010\x01\x12P\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12R\n" +
+	"\x05Watch\x12\x1a.waypoint.job.WatchRequest\x1a\x1b.waypoint.job.WatchResponse\"\x0e\xea\xe0\x18\n" +
+	"\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x010\x01\x12P\n" +
 	"\x06Cancel\x12\x1b.waypoint.job.CancelRequest\x1a\x1c.waypoint.job.CancelResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04B\x19\xf0\xe0\x18\x80\x02Z\x12waypoint/api/jobpbb\x06proto3"
 
@@ -3435,7 +3760,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -3445,111 +3770,119 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(MachineWork_Action)(0),       // 5: waypoint.job.MachineWork.Action
 	(*Target)(nil),                // 6: waypoint.job.Target
 	(*Spec)(nil),                  // 7: waypoint.job.Spec
-	(*BackupWork)(nil),            // 8: waypoint.job.BackupWork
-	(*RestoreWork)(nil),           // 9: waypoint.job.RestoreWork
-	(*ImportWork)(nil),            // 10: waypoint.job.ImportWork
-	(*ImportedImage)(nil),         // 11: waypoint.job.ImportedImage
-	(*FilesWork)(nil),             // 12: waypoint.job.FilesWork
-	(*FilesRestore)(nil),          // 13: waypoint.job.FilesRestore
-	(*CheckpointWork)(nil),        // 14: waypoint.job.CheckpointWork
-	(*ForkWork)(nil),              // 15: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 16: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 17: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 18: waypoint.job.Lost
-	(*Stage)(nil),                 // 19: waypoint.job.Stage
-	(*Job)(nil),                   // 20: waypoint.job.Job
-	(*Report)(nil),                // 21: waypoint.job.Report
-	(*Input)(nil),                 // 22: waypoint.job.Input
-	(*Credential)(nil),            // 23: waypoint.job.Credential
-	(*Output)(nil),                // 24: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 25: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 26: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 27: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 28: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 29: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 30: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 31: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 32: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 33: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 34: waypoint.job.CancelResponse
-	nil,                           // 35: waypoint.job.Target.LabelsEntry
-	nil,                           // 36: waypoint.job.Spec.VariablesEntry
-	nil,                           // 37: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 38: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 40: waypoint.deployment.Fence
-	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
-	(backuppb.Reason)(0),          // 42: waypoint.backup.Reason
-	(*journalpb.Point)(nil),       // 43: waypoint.journal.Point
-	(*actorpb.Actor)(nil),         // 44: waypoint.actor.Actor
+	(*Build)(nil),                 // 8: waypoint.job.Build
+	(*BackupWork)(nil),            // 9: waypoint.job.BackupWork
+	(*RestoreWork)(nil),           // 10: waypoint.job.RestoreWork
+	(*ImportWork)(nil),            // 11: waypoint.job.ImportWork
+	(*ImportedImage)(nil),         // 12: waypoint.job.ImportedImage
+	(*FilesWork)(nil),             // 13: waypoint.job.FilesWork
+	(*FilesRestore)(nil),          // 14: waypoint.job.FilesRestore
+	(*CheckpointWork)(nil),        // 15: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 16: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 17: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 18: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 19: waypoint.job.Lost
+	(*Stage)(nil),                 // 20: waypoint.job.Stage
+	(*Job)(nil),                   // 21: waypoint.job.Job
+	(*Report)(nil),                // 22: waypoint.job.Report
+	(*Rehearsal)(nil),             // 23: waypoint.job.Rehearsal
+	(*Input)(nil),                 // 24: waypoint.job.Input
+	(*Credential)(nil),            // 25: waypoint.job.Credential
+	(*Output)(nil),                // 26: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 27: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 28: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 29: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 30: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 31: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 32: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 33: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 34: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 35: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 36: waypoint.job.CancelResponse
+	nil,                           // 37: waypoint.job.Target.LabelsEntry
+	nil,                           // 38: waypoint.job.Spec.VariablesEntry
+	nil,                           // 39: waypoint.job.Spec.SealedVariablesEntry
+	(*Rehearsal_Path)(nil),        // 40: waypoint.job.Rehearsal.Path
+	(*deploymentpb.Source)(nil),   // 41: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 43: waypoint.deployment.Fence
+	(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
+	(backuppb.Reason)(0),          // 45: waypoint.backup.Reason
+	(*journalpb.Point)(nil),       // 46: waypoint.journal.Point
+	(*actorpb.Actor)(nil),         // 47: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	35, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	37, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	6,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	36, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	38, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	37, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	18, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	39, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	17, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	40, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	16, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	15, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	14, // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
-	12, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
-	10, // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
-	8,  // 15: waypoint.job.Spec.backup:type_name -> waypoint.job.BackupWork
-	41, // 16: waypoint.job.Spec.max_start:type_name -> google.protobuf.Duration
-	39, // 17: waypoint.job.Spec.journal_until:type_name -> google.protobuf.Timestamp
-	42, // 18: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
-	39, // 19: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
-	11, // 20: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
-	3,  // 21: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
-	13, // 22: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
-	4,  // 23: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
-	9,  // 24: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
-	43, // 25: waypoint.job.CheckpointWork.point:type_name -> waypoint.journal.Point
-	39, // 26: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	5,  // 27: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	39, // 28: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 29: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	39, // 30: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	39, // 31: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 32: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 33: waypoint.job.Job.state:type_name -> waypoint.job.State
-	19, // 34: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	39, // 35: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	39, // 36: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	39, // 37: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	23, // 38: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	44, // 39: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	21, // 40: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	39, // 41: waypoint.job.Job.progressed_at:type_name -> google.protobuf.Timestamp
-	22, // 42: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	39, // 43: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	7,  // 44: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	20, // 45: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	20, // 46: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 47: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	20, // 48: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	20, // 49: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	20, // 50: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	25, // 51: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	27, // 52: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	29, // 53: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	31, // 54: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	33, // 55: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	26, // 56: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	28, // 57: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	30, // 58: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	32, // 59: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	34, // 60: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	56, // [56:61] is the sub-list for method output_type
-	51, // [51:56] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	38, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	41, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	39, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	19, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	42, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	18, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	43, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	17, // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	16, // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	15, // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	13, // 13: waypoint.job.Spec.files:type_name -> waypoint.job.FilesWork
+	11, // 14: waypoint.job.Spec.import:type_name -> waypoint.job.ImportWork
+	9,  // 15: waypoint.job.Spec.backup:type_name -> waypoint.job.BackupWork
+	44, // 16: waypoint.job.Spec.max_start:type_name -> google.protobuf.Duration
+	42, // 17: waypoint.job.Spec.journal_until:type_name -> google.protobuf.Timestamp
+	0,  // 18: waypoint.job.Spec.rehearsed:type_name -> waypoint.job.Operation
+	43, // 19: waypoint.job.Spec.step_of:type_name -> waypoint.deployment.Fence
+	8,  // 20: waypoint.job.Spec.builds:type_name -> waypoint.job.Build
+	45, // 21: waypoint.job.BackupWork.reason:type_name -> waypoint.backup.Reason
+	42, // 22: waypoint.job.RestoreWork.at:type_name -> google.protobuf.Timestamp
+	12, // 23: waypoint.job.ImportWork.images:type_name -> waypoint.job.ImportedImage
+	3,  // 24: waypoint.job.FilesWork.access:type_name -> waypoint.job.FilesWork.Access
+	14, // 25: waypoint.job.FilesWork.restore:type_name -> waypoint.job.FilesRestore
+	4,  // 26: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	10, // 27: waypoint.job.CheckpointWork.restore:type_name -> waypoint.job.RestoreWork
+	46, // 28: waypoint.job.CheckpointWork.point:type_name -> waypoint.journal.Point
+	42, // 29: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	5,  // 30: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	42, // 31: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 32: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	42, // 33: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	42, // 34: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 35: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 36: waypoint.job.Job.state:type_name -> waypoint.job.State
+	20, // 37: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	42, // 38: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	42, // 39: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	42, // 40: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	25, // 41: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	47, // 42: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	22, // 43: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	42, // 44: waypoint.job.Job.progressed_at:type_name -> google.protobuf.Timestamp
+	24, // 45: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	23, // 46: waypoint.job.Report.rehearsal:type_name -> waypoint.job.Rehearsal
+	40, // 47: waypoint.job.Rehearsal.paths:type_name -> waypoint.job.Rehearsal.Path
+	42, // 48: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	7,  // 49: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	21, // 50: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	21, // 51: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 52: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	21, // 53: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	21, // 54: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	21, // 55: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	27, // 56: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	29, // 57: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	31, // 58: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	33, // 59: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	35, // 60: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	28, // 61: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	30, // 62: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	32, // 63: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	34, // 64: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	36, // 65: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	61, // [61:66] is the sub-list for method output_type
+	56, // [56:61] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -3563,7 +3896,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

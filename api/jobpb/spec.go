@@ -30,7 +30,7 @@ func (x *Spec) IsRepeatable() bool { return x.has(repeatable) }
 func (x *Spec) IsExclusive() bool { return !x.has(sharesWorkspace) }
 
 // NeedsSlot reports whether the job waits until a runner has a free slot.
-func (x *Spec) NeedsSlot() bool { return !x.has(needsNoSlot) }
+func (x *Spec) NeedsSlot() bool { return !x.has(needsNoSlot) && !x.IsStep() }
 
 // ChangesInstances reports whether the job may start or stop instances of its project.
 func (x *Spec) ChangesInstances() bool { return x.GetProject() != "" && !x.has(leavesInstances) }
@@ -54,7 +54,9 @@ func (x *Spec) ServesFiles() bool { return x.has(servesFiles) }
 func (x *Spec) ServesFilesBesideApps() bool { return x.has(servesFiles | sharesWorkspace) }
 
 // OccupiesSlot reports whether the job counts against the slots of its runner while it runs.
-func (x *Spec) OccupiesSlot() bool { return !x.SavesCheckpoint() && !x.ServesFilesBesideApps() }
+func (x *Spec) OccupiesSlot() bool {
+	return !x.SavesCheckpoint() && !x.ServesFilesBesideApps() && !x.IsStep()
+}
 
 // TransfersData reports whether the job spends its time on the data of a backup, which can take hours.
 func (x *Spec) TransfersData() bool {
@@ -64,9 +66,9 @@ func (x *Spec) TransfersData() bool {
 // Writes reports whether the user may change files.
 func (x *FilesWork) Writes() bool { return x.GetAccess() >= FilesWork_ACCESS_WRITE }
 
-// HasParts reports whether the job may submit parts.
+// HasParts reports whether the job may submit parts, or the steps of a rehearsal.
 func (x *Spec) HasParts() bool {
-	return x.has(hasParts) || x.RestoreMode().ReadsBucket()
+	return x.has(hasParts) || x.RestoreMode().ReadsBucket() || x.GetRehearseFirst()
 }
 
 // IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.

@@ -41,6 +41,7 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_UPDATE:        changesVersion | keepsCheckpoint,
 	Operation_OPERATION_REDEPLOY:      changesVersion,
 	Operation_OPERATION_OUTDATED:      leavesInstances | sharesWorkspace,
+	Operation_OPERATION_REHEARSE:      leavesInstances | sharesWorkspace | hasParts,
 
 	Operation_OPERATION_DATABASE_RESTORE: aboutDatabase,
 	Operation_OPERATION_DATABASE_DESTROY: aboutDatabase,

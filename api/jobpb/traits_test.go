@@ -27,16 +27,16 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 		{"ChangesVersion", (*Spec).ChangesVersion, true, "deploy, release, up, rollback, data rollback, update, redeploy"},
 		{"ReadsProjectFile", (*Spec).ReadsProjectFile, true, "build, deploy, release, up, init"},
 		{"IsRepeatable", (*Spec).IsRepeatable, true, "noop, build, workspace fork, workspace destroy, workspace restore"},
-		{"IsExclusive", (*Spec).IsExclusive, false, "noop, volume place, init, workspace part, outdated, volume files, evacuate"},
+		{"IsExclusive", (*Spec).IsExclusive, false, "noop, volume place, init, workspace part, outdated, volume files, evacuate, rehearse"},
 		{"NeedsSlot", (*Spec).NeedsSlot, false, "volume place, workspace part, workspace backup, volume files, evacuate"},
 		{"ChangesInstances", (*Spec).ChangesInstances, false,
-			"noop, build, volume backup, volume test, volume place, init, workspace part, workspace backup, outdated, volume files, volume create, evacuate"},
+			"noop, build, volume backup, volume test, volume place, init, workspace part, workspace backup, outdated, volume files, volume create, evacuate, rehearse"},
 		{"NeedsAppsAwake", (*Spec).NeedsAppsAwake, false,
-			"noop, build, destroy, volume backup, volume test, database repair, volume place, init, workspace destroy, workspace part, workspace backup, outdated, volume files, volume create, evacuate"},
+			"noop, build, destroy, volume backup, volume test, database repair, volume place, init, workspace destroy, workspace part, workspace backup, outdated, volume files, volume create, evacuate, rehearse"},
 		{"AboutDatabase", (*Spec).AboutDatabase, true, "database restore, database destroy, database replace, database repair, database upgrade"},
 		{"AboutVolume", (*Spec).AboutVolume, true, "volume backup, volume test, volume restore, volume replace"},
 		{"BesideApps", (*Spec).BesideApps, true, "volume backup, volume test"},
-		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup, workspace restore"},
+		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup, workspace restore, rehearse"},
 	} {
 		var verbs []string
 		for _, number := range slices.Sorted(maps.Keys(Operation_name)) {

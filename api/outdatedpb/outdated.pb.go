@@ -95,7 +95,9 @@ type Workspace struct {
 	// window is unset if the cluster does not update the workspace by itself.
 	Window *Window `protobuf:"bytes,6,opt,name=window,proto3" json:"window,omitempty"`
 	// window_since is when the window was set, or when its last job ended. The next job is for a later window.
-	WindowSince   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=window_since,json=windowSince,proto3" json:"window_since,omitempty"`
+	WindowSince *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=window_since,json=windowSince,proto3" json:"window_since,omitempty"`
+	// rehearsed is as in the last ReportRequest that had it. Since node version 8.
+	Rehearsed     string `protobuf:"bytes,1000,opt,name=rehearsed,proto3" json:"rehearsed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,13 +181,23 @@ func (x *Workspace) GetWindowSince() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Workspace) GetRehearsed() string {
+	if x != nil {
+		return x.Rehearsed
+	}
+	return ""
+}
+
 // Window is the time of the week at which the cluster updates a workspace.
 type Window struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// start is like "sun 03:00" in UTC, or like "sun 03:00 Europe/Berlin".
 	Start string `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
 	// min_age is how long a build must have been the newest of its tag.
-	MinAge        *durationpb.Duration `protobuf:"bytes,2,opt,name=min_age,json=minAge,proto3" json:"min_age,omitempty"`
+	MinAge *durationpb.Duration `protobuf:"bytes,2,opt,name=min_age,json=minAge,proto3" json:"min_age,omitempty"`
+	// follow lets updates take newer tags: "patch" or "minor". If it is empty or "none", they only take new builds of the
+	// tags that serve. Since node version 8.
+	Follow        string `protobuf:"bytes,1000,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,7 +246,14 @@ func (x *Window) GetMinAge() *durationpb.Duration {
 	return nil
 }
 
-// Image is that of an app or a database. The cluster stores only name, finding, first_seen_at and tried.
+func (x *Window) GetFollow() string {
+	if x != nil {
+		return x.Follow
+	}
+	return ""
+}
+
+// Image is that of an app or a database. The cluster stores only name, finding, tried and the times.
 type Image struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -250,7 +269,13 @@ type Image struct {
 	// first_seen_at is when a check first found the newest digest.
 	FirstSeenAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=first_seen_at,json=firstSeenAt,proto3" json:"first_seen_at,omitempty"`
 	// tried has the digests of the last builds that jobs have deployed or tried to deploy, oldest first.
-	Tried         []string `protobuf:"bytes,9,rep,name=tried,proto3" json:"tried,omitempty"`
+	Tried []string `protobuf:"bytes,9,rep,name=tried,proto3" json:"tried,omitempty"`
+	// follow is the app's own setting, which goes before Window.follow.
+	Follow string `protobuf:"bytes,1000,opt,name=follow,proto3" json:"follow,omitempty"`
+	// outdated_since is when a check first found something newer than the build that serves, within its major version.
+	OutdatedSince *timestamppb.Timestamp `protobuf:"bytes,1001,opt,name=outdated_since,json=outdatedSince,proto3" json:"outdated_since,omitempty"`
+	// bases are the images from which the project has built this one. The finding is then about one of them.
+	Bases         []*deploymentpb.Base `protobuf:"bytes,1002,rep,name=bases,proto3" json:"bases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,6 +373,98 @@ func (x *Image) GetTried() []string {
 	return nil
 }
 
+func (x *Image) GetFollow() string {
+	if x != nil {
+		return x.Follow
+	}
+	return ""
+}
+
+func (x *Image) GetOutdatedSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OutdatedSince
+	}
+	return nil
+}
+
+func (x *Image) GetBases() []*deploymentpb.Base {
+	if x != nil {
+		return x.Bases
+	}
+	return nil
+}
+
+// Version is a newer tag that an update may take.
+type Version struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// number has the digits by which images share a version, such as "1.2.4".
+	Number string `protobuf:"bytes,2,opt,name=number,proto3" json:"number,omitempty"`
+	Digest string `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	// first_seen_at is when a check first found this build. The cluster sets it.
+	FirstSeenAt   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=first_seen_at,json=firstSeenAt,proto3" json:"first_seen_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Version) Reset() {
+	*x = Version{}
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Version) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Version) ProtoMessage() {}
+
+func (x *Version) ProtoReflect() protoreflect.Message {
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Version.ProtoReflect.Descriptor instead.
+func (*Version) Descriptor() ([]byte, []int) {
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Version) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *Version) GetNumber() string {
+	if x != nil {
+		return x.Number
+	}
+	return ""
+}
+
+func (x *Version) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *Version) GetFirstSeenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstSeenAt
+	}
+	return nil
+}
+
 // Finding is what a registry has said about the tag of an image.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -367,14 +484,18 @@ type Finding struct {
 	// node version 7.
 	VersionsCheckedAt *timestamppb.Timestamp `protobuf:"bytes,910,opt,name=versions_checked_at,json=versionsCheckedAt,proto3" json:"versions_checked_at,omitempty"`
 	// caveat says for display why the app may be old although nothing newer is found. Since node version 7.
-	Caveat        string `protobuf:"bytes,911,opt,name=caveat,proto3" json:"caveat,omitempty"`
+	Caveat string `protobuf:"bytes,911,opt,name=caveat,proto3" json:"caveat,omitempty"`
+	// has_successor says that there is a newer tag with the same major version, and the same format of a database's files.
+	HasSuccessor bool `protobuf:"varint,1000,opt,name=has_successor,json=hasSuccessor,proto3" json:"has_successor,omitempty"`
+	// followed has the newer tags that the app follows, highest first.
+	Followed      []*Version `protobuf:"bytes,1001,rep,name=followed,proto3" json:"followed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[3]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +507,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[3]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +520,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{3}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Finding) GetName() string {
@@ -472,6 +593,20 @@ func (x *Finding) GetCaveat() string {
 	return ""
 }
 
+func (x *Finding) GetHasSuccessor() bool {
+	if x != nil {
+		return x.HasSuccessor
+	}
+	return false
+}
+
+func (x *Finding) GetFollowed() []*Version {
+	if x != nil {
+		return x.Followed
+	}
+	return nil
+}
+
 // ListRequest selects workspaces. An empty field matches all, except for forks and previews.
 type ListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -483,7 +618,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[4]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +630,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[4]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +643,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{4}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -534,7 +669,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[5]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +681,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[5]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +694,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{5}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListResponse) GetWorkspaces() []*Workspace {
@@ -574,14 +709,18 @@ type ReportRequest struct {
 	Fence    *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	Findings []*Finding             `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
 	// trying says that the job tries to deploy the newest builds of these findings.
-	Trying        bool `protobuf:"varint,3,opt,name=trying,proto3" json:"trying,omitempty"`
+	Trying bool `protobuf:"varint,3,opt,name=trying,proto3" json:"trying,omitempty"`
+	// tried has the digests of the newer tags that the job tries, by app. Since node version 8.
+	Tried map[string]string `protobuf:"bytes,1000,rep,name=tried,proto3" json:"tried,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// rehearsed identifies the serving versions and the builds whose rehearsal has passed. Since node version 8.
+	Rehearsed     string `protobuf:"bytes,1001,opt,name=rehearsed,proto3" json:"rehearsed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[6]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +732,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[6]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +745,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{6}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportRequest) GetFence() *deploymentpb.Fence {
@@ -630,6 +769,20 @@ func (x *ReportRequest) GetTrying() bool {
 	return false
 }
 
+func (x *ReportRequest) GetTried() map[string]string {
+	if x != nil {
+		return x.Tried
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetRehearsed() string {
+	if x != nil {
+		return x.Rehearsed
+	}
+	return ""
+}
+
 type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -638,7 +791,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[7]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +803,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[7]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +816,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{7}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{8}
 }
 
 // ConfigureRequest leaves alone what it does not set.
@@ -680,7 +833,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[8]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +845,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[8]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +858,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{8}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConfigureRequest) GetProject() string {
@@ -744,7 +897,7 @@ type ConfigureResponse struct {
 
 func (x *ConfigureResponse) Reset() {
 	*x = ConfigureResponse{}
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[9]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +909,7 @@ func (x *ConfigureResponse) String() string {
 func (*ConfigureResponse) ProtoMessage() {}
 
 func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_outdatedpb_outdated_proto_msgTypes[9]
+	mi := &file_api_outdatedpb_outdated_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,14 +922,14 @@ func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureResponse) Descriptor() ([]byte, []int) {
-	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{9}
+	return file_api_outdatedpb_outdated_proto_rawDescGZIP(), []int{10}
 }
 
 var File_api_outdatedpb_outdated_proto protoreflect.FileDescriptor
 
 const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/outdatedpb/outdated.proto\x12\x11waypoint.outdated\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\x02\n" +
+	"\x1dapi/outdatedpb/outdated.proto\x12\x11waypoint.outdated\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xde\x02\n" +
 	"\tWorkspace\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x120\n" +
@@ -785,10 +938,12 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"checked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x12\x1b\n" +
 	"\tdaily_off\x18\x05 \x01(\bR\bdailyOff\x121\n" +
 	"\x06window\x18\x06 \x01(\v2\x19.waypoint.outdated.WindowR\x06window\x12=\n" +
-	"\fwindow_since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\vwindowSince\"R\n" +
+	"\fwindow_since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\vwindowSince\x12\x1d\n" +
+	"\trehearsed\x18\xe8\a \x01(\tR\trehearsed\"k\n" +
 	"\x06Window\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\tR\x05start\x122\n" +
-	"\amin_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06minAge\"\xb1\x02\n" +
+	"\amin_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06minAge\x12\x17\n" +
+	"\x06follow\x18\xe8\a \x01(\tR\x06follow\"\xc0\x03\n" +
 	"\x05Image\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bdatabase\x18\x02 \x01(\bR\bdatabase\x12\x10\n" +
@@ -798,7 +953,15 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\x04note\x18\x06 \x01(\tR\x04note\x124\n" +
 	"\afinding\x18\a \x01(\v2\x1a.waypoint.outdated.FindingR\afinding\x12>\n" +
 	"\rfirst_seen_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\vfirstSeenAt\x12\x14\n" +
-	"\x05tried\x18\t \x03(\tR\x05tried\"\xf7\x02\n" +
+	"\x05tried\x18\t \x03(\tR\x05tried\x12\x17\n" +
+	"\x06follow\x18\xe8\a \x01(\tR\x06follow\x12B\n" +
+	"\x0eoutdated_since\x18\xe9\a \x01(\v2\x1a.google.protobuf.TimestampR\routdatedSince\x120\n" +
+	"\x05bases\x18\xea\a \x03(\v2\x19.waypoint.deployment.BaseR\x05bases\"\x96\x01\n" +
+	"\aVersion\x12\x1b\n" +
+	"\x05image\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\tR\x06number\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\x12>\n" +
+	"\rfirst_seen_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vfirstSeenAt\"\xdc\x03\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\x03tag\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03tag\x12\x16\n" +
@@ -810,18 +973,26 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\x0enewer_versions\x18\a \x03(\tB\x04\x80\xe1\x18\x02R\rnewerVersions\x12,\n" +
 	"\x0eversions_error\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\rversionsError\x12K\n" +
 	"\x13versions_checked_at\x18\x8e\a \x01(\v2\x1a.google.protobuf.TimestampR\x11versionsCheckedAt\x12\x1e\n" +
-	"\x06caveat\x18\x8f\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x06caveat\"E\n" +
+	"\x06caveat\x18\x8f\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x06caveat\x12$\n" +
+	"\rhas_successor\x18\xe8\a \x01(\bR\fhasSuccessor\x12=\n" +
+	"\bfollowed\x18\xe9\a \x03(\v2\x1a.waypoint.outdated.VersionB\x04\x80\xe1\x18\bR\bfollowed\"E\n" +
 	"\vListRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"L\n" +
 	"\fListResponse\x12<\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\n" +
-	"workspaces\"\x98\x01\n" +
+	"workspaces\"\xbc\x02\n" +
 	"\rReportRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12=\n" +
 	"\bfindings\x18\x02 \x03(\v2\x1a.waypoint.outdated.FindingB\x05\x80\xe1\x18\x80\bR\bfindings\x12\x16\n" +
-	"\x06trying\x18\x03 \x01(\bR\x06trying\"\x10\n" +
+	"\x06trying\x18\x03 \x01(\bR\x06trying\x12I\n" +
+	"\x05tried\x18\xe8\a \x03(\v2+.waypoint.outdated.ReportRequest.TriedEntryB\x05\x80\xe1\x18\x80\bR\x05tried\x12\x1d\n" +
+	"\trehearsed\x18\xe9\a \x01(\tR\trehearsed\x1a8\n" +
+	"\n" +
+	"TriedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x10\n" +
 	"\x0eReportResponse\"\xad\x01\n" +
 	"\x10ConfigureRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
@@ -859,48 +1030,56 @@ func file_api_outdatedpb_outdated_proto_rawDescGZIP() []byte {
 }
 
 var file_api_outdatedpb_outdated_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_outdatedpb_outdated_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_api_outdatedpb_outdated_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_outdatedpb_outdated_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.outdated.State
 	(*Workspace)(nil),             // 1: waypoint.outdated.Workspace
 	(*Window)(nil),                // 2: waypoint.outdated.Window
 	(*Image)(nil),                 // 3: waypoint.outdated.Image
-	(*Finding)(nil),               // 4: waypoint.outdated.Finding
-	(*ListRequest)(nil),           // 5: waypoint.outdated.ListRequest
-	(*ListResponse)(nil),          // 6: waypoint.outdated.ListResponse
-	(*ReportRequest)(nil),         // 7: waypoint.outdated.ReportRequest
-	(*ReportResponse)(nil),        // 8: waypoint.outdated.ReportResponse
-	(*ConfigureRequest)(nil),      // 9: waypoint.outdated.ConfigureRequest
-	(*ConfigureResponse)(nil),     // 10: waypoint.outdated.ConfigureResponse
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
-	(*deploymentpb.Fence)(nil),    // 13: waypoint.deployment.Fence
+	(*Version)(nil),               // 4: waypoint.outdated.Version
+	(*Finding)(nil),               // 5: waypoint.outdated.Finding
+	(*ListRequest)(nil),           // 6: waypoint.outdated.ListRequest
+	(*ListResponse)(nil),          // 7: waypoint.outdated.ListResponse
+	(*ReportRequest)(nil),         // 8: waypoint.outdated.ReportRequest
+	(*ReportResponse)(nil),        // 9: waypoint.outdated.ReportResponse
+	(*ConfigureRequest)(nil),      // 10: waypoint.outdated.ConfigureRequest
+	(*ConfigureResponse)(nil),     // 11: waypoint.outdated.ConfigureResponse
+	nil,                           // 12: waypoint.outdated.ReportRequest.TriedEntry
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
+	(*deploymentpb.Base)(nil),     // 15: waypoint.deployment.Base
+	(*deploymentpb.Fence)(nil),    // 16: waypoint.deployment.Fence
 }
 var file_api_outdatedpb_outdated_proto_depIdxs = []int32{
 	3,  // 0: waypoint.outdated.Workspace.images:type_name -> waypoint.outdated.Image
-	11, // 1: waypoint.outdated.Workspace.checked_at:type_name -> google.protobuf.Timestamp
+	13, // 1: waypoint.outdated.Workspace.checked_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: waypoint.outdated.Workspace.window:type_name -> waypoint.outdated.Window
-	11, // 3: waypoint.outdated.Workspace.window_since:type_name -> google.protobuf.Timestamp
-	12, // 4: waypoint.outdated.Window.min_age:type_name -> google.protobuf.Duration
+	13, // 3: waypoint.outdated.Workspace.window_since:type_name -> google.protobuf.Timestamp
+	14, // 4: waypoint.outdated.Window.min_age:type_name -> google.protobuf.Duration
 	0,  // 5: waypoint.outdated.Image.state:type_name -> waypoint.outdated.State
-	4,  // 6: waypoint.outdated.Image.finding:type_name -> waypoint.outdated.Finding
-	11, // 7: waypoint.outdated.Image.first_seen_at:type_name -> google.protobuf.Timestamp
-	11, // 8: waypoint.outdated.Finding.versions_checked_at:type_name -> google.protobuf.Timestamp
-	1,  // 9: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
-	13, // 10: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 11: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
-	2,  // 12: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
-	5,  // 13: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
-	7,  // 14: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
-	9,  // 15: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
-	6,  // 16: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
-	8,  // 17: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
-	10, // 18: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
-	16, // [16:19] is the sub-list for method output_type
-	13, // [13:16] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	5,  // 6: waypoint.outdated.Image.finding:type_name -> waypoint.outdated.Finding
+	13, // 7: waypoint.outdated.Image.first_seen_at:type_name -> google.protobuf.Timestamp
+	13, // 8: waypoint.outdated.Image.outdated_since:type_name -> google.protobuf.Timestamp
+	15, // 9: waypoint.outdated.Image.bases:type_name -> waypoint.deployment.Base
+	13, // 10: waypoint.outdated.Version.first_seen_at:type_name -> google.protobuf.Timestamp
+	13, // 11: waypoint.outdated.Finding.versions_checked_at:type_name -> google.protobuf.Timestamp
+	4,  // 12: waypoint.outdated.Finding.followed:type_name -> waypoint.outdated.Version
+	1,  // 13: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
+	16, // 14: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 15: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
+	12, // 16: waypoint.outdated.ReportRequest.tried:type_name -> waypoint.outdated.ReportRequest.TriedEntry
+	2,  // 17: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
+	6,  // 18: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
+	8,  // 19: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
+	10, // 20: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
+	7,  // 21: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
+	9,  // 22: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
+	11, // 23: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
+	21, // [21:24] is the sub-list for method output_type
+	18, // [18:21] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_api_outdatedpb_outdated_proto_init() }
@@ -908,14 +1087,14 @@ func file_api_outdatedpb_outdated_proto_init() {
 	if File_api_outdatedpb_outdated_proto != nil {
 		return
 	}
-	file_api_outdatedpb_outdated_proto_msgTypes[8].OneofWrappers = []any{}
+	file_api_outdatedpb_outdated_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_outdatedpb_outdated_proto_rawDesc), len(file_api_outdatedpb_outdated_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -116,6 +116,7 @@ type Project struct {
 	ImageRecords        []*outdatedpb.Workspace `protobuf:"bytes,750,rep,name=image_records,json=imageRecords,proto3" json:"image_records,omitempty"`                      // only in the state; since node version 6
 	Imports             []*Import               `protobuf:"bytes,860,rep,name=imports,proto3" json:"imports,omitempty"`                                                    // only in the state; since node version 6
 	Branches            []*Branch               `protobuf:"bytes,1000,rep,name=branches,proto3" json:"branches,omitempty"`                                                 // oldest first; only in the state; since node version 8
+	GuardsUpdates       bool                    `protobuf:"varint,1001,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`                 // see ApplyProjectRequest; since node version 8
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -302,6 +303,13 @@ func (x *Project) GetBranches() []*Branch {
 		return x.Branches
 	}
 	return nil
+}
+
+func (x *Project) GetGuardsUpdates() bool {
+	if x != nil {
+		return x.GuardsUpdates
+	}
+	return false
 }
 
 // Branch says that some volumes and databases of a workspace have gone back to an earlier state.
@@ -1835,9 +1843,12 @@ type ApplyProjectRequest struct {
 	InheritTokens  bool `protobuf:"varint,7,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"` // and the rules of single sign-on
 	InheritVolumes bool `protobuf:"varint,8,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"`
 	// The following are for users, and need node version 5. Servers before release 0.3 ignore them.
-	Files         *Files  `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // replaces all stored files
-	DeleteFiles   bool    `protobuf:"varint,10,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`
-	IfVersion     *uint64 `protobuf:"varint,11,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"` // of the project; 0: it must not exist
+	Files       *Files  `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // replaces all stored files
+	DeleteFiles bool    `protobuf:"varint,10,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`
+	IfVersion   *uint64 `protobuf:"varint,11,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"` // of the project; 0: it must not exist
+	// guards_updates gives the Compose files of a new project the defaults that "waypoint init" writes: apps with data
+	// keep their builds, and change atomically. It has no effect on a project that exists, or before node version 8.
+	GuardsUpdates bool `protobuf:"varint,1000,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1968,6 +1979,13 @@ func (x *ApplyProjectRequest) GetIfVersion() uint64 {
 		return *x.IfVersion
 	}
 	return 0
+}
+
+func (x *ApplyProjectRequest) GetGuardsUpdates() bool {
+	if x != nil {
+		return x.GuardsUpdates
+	}
+	return false
 }
 
 type ApplyProjectResponse struct {
@@ -3041,7 +3059,8 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\t\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\n" +
+	"\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3068,7 +3087,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\x12B\n" +
 	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\x123\n" +
 	"\aimports\x18\xdc\x06 \x03(\v2\x18.waypoint.project.ImportR\aimports\x125\n" +
-	"\bbranches\x18\xe8\a \x03(\v2\x18.waypoint.project.BranchR\bbranches\"\x86\x02\n" +
+	"\bbranches\x18\xe8\a \x03(\v2\x18.waypoint.project.BranchR\bbranches\x12&\n" +
+	"\x0eguards_updates\x18\xe9\a \x01(\bR\rguardsUpdates\"\x86\x02\n" +
 	"\x06Branch\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x129\n" +
 	"\n" +
@@ -3219,7 +3239,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\ais_test\x18\x8a\x05 \x01(\bR\x06isTest\x12\"\n" +
 	"\fis_rehearsal\x18\xf8\x05 \x01(\bR\visRehearsal\x12,\n" +
 	"\x11internal_networks\x18\xf9\x05 \x01(\bR\x10internalNetworks\x12\x19\n" +
-	"\aoffline\x18\xe8\a \x01(\bR\aoffline\"\xe9\x06\n" +
+	"\aoffline\x18\xe8\a \x01(\bR\aoffline\"\x91\a\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -3236,7 +3256,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\fdelete_files\x18\n" +
 	" \x01(\bR\vdeleteFiles\x12\"\n" +
 	"\n" +
-	"if_version\x18\v \x01(\x04H\x00R\tifVersion\x88\x01\x01\x1a<\n" +
+	"if_version\x18\v \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12&\n" +
+	"\x0eguards_updates\x18\xe8\a \x01(\bR\rguardsUpdates\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +

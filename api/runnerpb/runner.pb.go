@@ -2029,6 +2029,7 @@ type Registration struct {
 	Fork                *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                           // unset: the job's workspace is no fork
 	RecordsDefaults     bool                   `protobuf:"varint,800,opt,name=records_defaults,json=recordsDefaults,proto3" json:"records_defaults,omitempty"`             // false: some server has a release before 0.4, so all apps are legacy apps
 	LegacyApps          []string               `protobuf:"bytes,801,rep,name=legacy_apps,json=legacyApps,proto3" json:"legacy_apps,omitempty"`                             // see waypoint.project.App.current_defaults
+	GuardsUpdates       bool                   `protobuf:"varint,1010,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`                  // see waypoint.project.ApplyProjectRequest
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -2264,6 +2265,13 @@ func (x *Registration) GetLegacyApps() []string {
 		return x.LegacyApps
 	}
 	return nil
+}
+
+func (x *Registration) GetGuardsUpdates() bool {
+	if x != nil {
+		return x.GuardsUpdates
+	}
+	return false
 }
 
 // Isolation has what a job needs to keep a fork or a preview apart from the other workspaces of its project.
@@ -2811,7 +2819,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\n" +
 	"\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
@@ -2847,7 +2855,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\x12*\n" +
 	"\x10records_defaults\x18\xa0\x06 \x01(\bR\x0frecordsDefaults\x12 \n" +
 	"\vlegacy_apps\x18\xa1\x06 \x03(\tR\n" +
-	"legacyApps\"\x9e\x01\n" +
+	"legacyApps\x12&\n" +
+	"\x0eguards_updates\x18\xf2\a \x01(\bR\rguardsUpdates\"\x9e\x01\n" +
 	"\tIsolation\x12\x18\n" +
 	"\asources\x18\x01 \x03(\tR\asources\x12)\n" +
 	"\x10source_variables\x18\x02 \x03(\tR\x0fsourceVariables\x12'\n" +

@@ -21,6 +21,9 @@ func Next(phase Phase, step Step) (next Phase, ok bool) {
 	case phase == Phase_PHASE_CHANGING && step == Step_STEP_COMMIT,
 		phase == Phase_PHASE_RESTARTING && step == Step_STEP_END:
 		return Phase_PHASE_UNSPECIFIED, true
+	case phase == Phase_PHASE_STOPPING && step == Step_STEP_HALT,
+		phase == Phase_PHASE_CHANGING && step == Step_STEP_RESUME:
+		return phase, true
 	}
 	return phase, step == Step_STEP_FAIL
 }
@@ -29,3 +32,6 @@ func Next(phase Phase, step Step) (next Phase, ok bool) {
 func (x *Update) HasFailed() bool {
 	return x.GetPhase() == Phase_PHASE_REVERTING || x.GetPhase() == Phase_PHASE_RESTARTING
 }
+
+// KeepsPhase reports whether a step only halts or resumes a deployment.
+func (s Step) KeepsPhase() bool { return s == Step_STEP_HALT || s == Step_STEP_RESUME }

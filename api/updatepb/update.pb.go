@@ -95,6 +95,9 @@ const (
 	Step_STEP_FAIL        Step = 4
 	Step_STEP_RESTART     Step = 5
 	Step_STEP_END         Step = 6
+	// These two add a deployment to Update.halted, and remove it. They keep the phase, and exist since node version 8.
+	Step_STEP_HALT   Step = 7
+	Step_STEP_RESUME Step = 8
 )
 
 // Enum value maps for Step.
@@ -107,6 +110,8 @@ var (
 		4: "STEP_FAIL",
 		5: "STEP_RESTART",
 		6: "STEP_END",
+		7: "STEP_HALT",
+		8: "STEP_RESUME",
 	}
 	Step_value = map[string]int32{
 		"STEP_UNSPECIFIED": 0,
@@ -116,6 +121,8 @@ var (
 		"STEP_FAIL":        4,
 		"STEP_RESTART":     5,
 		"STEP_END":         6,
+		"STEP_HALT":        7,
+		"STEP_RESUME":      8,
 	}
 )
 
@@ -169,8 +176,10 @@ type Update struct {
 	// boots has the boot IDs that the machines had then, by their names.
 	Boots map[string]string `protobuf:"bytes,13,rep,name=boots,proto3" json:"boots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// sites and claims are the rows that the workspace had at the beginning. They are not in answers.
-	Sites         []*hostnamepb.Site `protobuf:"bytes,11,rep,name=sites,proto3" json:"sites,omitempty"`
-	Claims        []*portpb.Claim    `protobuf:"bytes,12,rep,name=claims,proto3" json:"claims,omitempty"`
+	Sites  []*hostnamepb.Site `protobuf:"bytes,11,rep,name=sites,proto3" json:"sites,omitempty"`
+	Claims []*portpb.Claim    `protobuf:"bytes,12,rep,name=claims,proto3" json:"claims,omitempty"`
+	// halted has the IDs of the deployments whose entrypoints keep their commands stopped. Since node version 8.
+	Halted        []string `protobuf:"bytes,1000,rep,name=halted,proto3" json:"halted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,10 +305,18 @@ func (x *Update) GetClaims() []*portpb.Claim {
 	return nil
 }
 
+func (x *Update) GetHalted() []string {
+	if x != nil {
+		return x.Halted
+	}
+	return nil
+}
+
 type AdvanceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	Step          Step                   `protobuf:"varint,2,opt,name=step,proto3,enum=waypoint.update.Step" json:"step,omitempty"`
+	DeploymentId  string                 `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // for STEP_HALT and STEP_RESUME
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -346,6 +363,13 @@ func (x *AdvanceRequest) GetStep() Step {
 		return x.Step
 	}
 	return Step_STEP_UNSPECIFIED
+}
+
+func (x *AdvanceRequest) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
 }
 
 // AdvanceResponse is empty if the calling job has no update any more.
@@ -406,7 +430,7 @@ var File_api_updatepb_update_proto protoreflect.FileDescriptor
 
 const file_api_updatepb_update_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/updatepb/update.proto\x12\x0fwaypoint.update\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x05\n" +
+	"\x19api/updatepb/update.proto\x12\x0fwaypoint.update\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x05\n" +
 	"\x06Update\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -422,17 +446,19 @@ const file_api_updatepb_update_proto_rawDesc = "" +
 	" \x03(\v2(.waypoint.update.Update.GenerationsEntryR\vgenerations\x128\n" +
 	"\x05boots\x18\r \x03(\v2\".waypoint.update.Update.BootsEntryR\x05boots\x12-\n" +
 	"\x05sites\x18\v \x03(\v2\x17.waypoint.hostname.SiteR\x05sites\x12,\n" +
-	"\x06claims\x18\f \x03(\v2\x14.waypoint.port.ClaimR\x06claims\x1a>\n" +
+	"\x06claims\x18\f \x03(\v2\x14.waypoint.port.ClaimR\x06claims\x12\x17\n" +
+	"\x06halted\x18\xe8\a \x03(\tR\x06halted\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"BootsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"m\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x01\n" +
 	"\x0eAdvanceRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\"\x83\x01\n" +
+	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\x12$\n" +
+	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\"\x83\x01\n" +
 	"\x0fAdvanceResponse\x12/\n" +
 	"\x06update\x18\x01 \x01(\v2\x17.waypoint.update.UpdateR\x06update\x12?\n" +
 	"\n" +
@@ -443,7 +469,7 @@ const file_api_updatepb_update_proto_rawDesc = "" +
 	"\x0ePHASE_STOPPING\x10\x01\x12\x12\n" +
 	"\x0ePHASE_CHANGING\x10\x02\x12\x13\n" +
 	"\x0fPHASE_REVERTING\x10\x03\x12\x14\n" +
-	"\x10PHASE_RESTARTING\x10\x04*}\n" +
+	"\x10PHASE_RESTARTING\x10\x04*\x9d\x01\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -452,7 +478,9 @@ const file_api_updatepb_update_proto_rawDesc = "" +
 	"\vSTEP_COMMIT\x10\x03\x12\r\n" +
 	"\tSTEP_FAIL\x10\x04\x12\x10\n" +
 	"\fSTEP_RESTART\x10\x05\x12\f\n" +
-	"\bSTEP_END\x10\x062j\n" +
+	"\bSTEP_END\x10\x06\x12\r\n" +
+	"\tSTEP_HALT\x10\a\x12\x0f\n" +
+	"\vSTEP_RESUME\x10\b2j\n" +
 	"\rUpdateService\x12Y\n" +
 	"\aAdvance\x12\x1f.waypoint.update.AdvanceRequest\x1a .waypoint.update.AdvanceResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04B\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/updatepbb\x06proto3"

@@ -270,7 +270,8 @@ type InspectResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Contents      *Contents              `protobuf:"bytes,1,opt,name=contents,proto3" json:"contents,omitempty"`
 	Backups       []*Backups             `protobuf:"bytes,2,rep,name=backups,proto3" json:"backups,omitempty"`
-	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"` // to which its data or its apps are bound; empty: none
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`               // to which its data or its apps are bound; empty: none
+	Rehearses     bool                   `protobuf:"varint,1000,opt,name=rehearses,proto3" json:"rehearses,omitempty"` // the servers know waypoint.job.OPERATION_REHEARSE
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +325,13 @@ func (x *InspectResponse) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *InspectResponse) GetRehearses() bool {
+	if x != nil {
+		return x.Rehearses
+	}
+	return false
 }
 
 type BeginForkRequest struct {
@@ -821,11 +829,12 @@ const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"\blocation\x18\x03 \x01(\tR\blocation\"H\n" +
 	"\x0eInspectRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
-	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\x96\x01\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"\xb5\x01\n" +
 	"\x0fInspectResponse\x128\n" +
 	"\bcontents\x18\x01 \x01(\v2\x1c.waypoint.workspace.ContentsR\bcontents\x125\n" +
 	"\abackups\x18\x02 \x03(\v2\x1b.waypoint.workspace.BackupsR\abackups\x12\x12\n" +
-	"\x04host\x18\x03 \x01(\tR\x04host\"\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x1d\n" +
+	"\trehearses\x18\xe8\a \x01(\bR\trehearses\"\x12\n" +
 	"\x10BeginForkRequest\"\x13\n" +
 	"\x11BeginForkResponse\"2\n" +
 	"\x13CopySettingsRequest\x12\x1b\n" +

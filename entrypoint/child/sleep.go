@@ -26,6 +26,8 @@ type sleeper struct {
 	stopped bool   // see ChildState.asleep
 	sleeps  uint32 // see ChildState.sleeps
 	missed  int    // checks in a row that have found no home node
+
+	isForUpdate bool // see Sleep.for_update
 }
 
 // handleOrder follows an order. Any order to wake is followed, even an outdated one: the cluster then learns that the
@@ -33,10 +35,16 @@ type sleeper struct {
 func (z *sleeper) handleOrder(order *entrypointpb.Sleep) {
 	z.nap = max(z.nap, order.GetNap())
 	switch {
+	case !order.GetAsleep() && z.isForUpdate:
+		z.wake("the update goes on")
 	case !order.GetAsleep():
 		z.wake("the app is needed")
 	case z.nap > z.ended && !z.stopped:
+		z.isForUpdate = order.GetForUpdate()
 		z.fallAsleep()
+	case z.nap > z.ended && order.GetForUpdate() && !z.isForUpdate:
+		z.isForUpdate = true
+		z.s.report(&entrypointpb.ChildState{})
 	}
 }
 
@@ -57,7 +65,11 @@ func (z *sleeper) fallAsleep() {
 	s := z.s
 	switch s.phase {
 	case running:
-		s.logf("the app is idle: stopping the command until it is needed")
+		if z.isForUpdate {
+			s.logf("the site is being updated or restored: stopping the command")
+		} else {
+			s.logf("the app is idle: stopping the command until it is needed")
+		}
 		z.stopped = true
 		z.sleeps++
 		s.phase = restarting
@@ -71,14 +83,14 @@ func (z *sleeper) fallAsleep() {
 // holdsStart is called before each start of the child. It reports whether the supervisor sleeps instead.
 func (z *sleeper) holdsStart() bool {
 	holds := z.nap > z.ended
-	if z.stopped != holds {
-		z.stopped = holds
-		z.s.report(&entrypointpb.ChildState{})
-	}
 	if holds {
 		z.s.phase = asleep
 		z.missed = 0
 		z.s.setTimer(z.s.cfg.Sleep.MaxAlone / contactChecks)
+	}
+	if z.stopped != holds || (holds && z.isForUpdate) {
+		z.stopped = holds
+		z.s.report(&entrypointpb.ChildState{})
 	}
 	return holds
 }
@@ -134,6 +146,7 @@ func (z *sleeper) handleSignal(sig syscall.Signal) {
 // addTo adds the sleep to a child's state.
 func (z *sleeper) addTo(state *entrypointpb.ChildState) *entrypointpb.ChildState {
 	state.Asleep = z.stopped
+	state.Halted = z.stopped && z.isForUpdate && z.s.phase == asleep
 	state.EndedNap = z.ended
 	state.Sleeps = z.sleeps
 	if z.stopped {

@@ -65,10 +65,32 @@ func TestTheChildSleepsOnlyWhileANodeCanWakeIt(t *testing.T) {
 	orders <- &entrypointpb.Sleep{Nap: 3}
 	await(false, 2, 3)
 
-	orders <- &entrypointpb.Sleep{Nap: 4, Asleep: true}
+	orders <- &entrypointpb.Sleep{Nap: 4, Asleep: true, ForUpdate: true}
 	await(true, 2, 3)
+	awaitHalted(t, states)
+	orders <- &entrypointpb.Sleep{Nap: 4}
+	await(false, 3, 4)
+
+	orders <- &entrypointpb.Sleep{Nap: 5, Asleep: true} // An update finds the app asleep.
+	await(true, 3, 4)
+	orders <- &entrypointpb.Sleep{Nap: 6, Asleep: true, ForUpdate: true}
+	awaitHalted(t, states)
 	signals <- syscall.SIGTERM
 	if got := <-result; !got.Signaled {
 		t.Errorf("the entrypoint has ended with %+v", got)
+	}
+}
+
+func awaitHalted(t *testing.T, states <-chan *entrypointpb.ChildState) {
+	t.Helper()
+	for {
+		select {
+		case s := <-states:
+			if s.GetHalted() {
+				return
+			}
+		case <-time.After(testTimeout):
+			t.Fatal("no report says that the child has halted")
+		}
 	}
 }

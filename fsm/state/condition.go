@@ -309,6 +309,9 @@ func (tx *Tx) AwaitedJob(spec *jobpb.Spec) *jobpb.Job {
 	if spec.Reverts() {
 		return tx.installingPart(spec)
 	}
+	if other := tx.otherRehearsal(spec); other != nil {
+		return other
+	}
 	// The repair of a database may run between two jobs that revert, because these may fail for lack of it.
 	if spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_REPAIR {
 		return nil

@@ -91,6 +91,11 @@ func OfflineCopyObstacle(tx *Tx, c *checkpointpb.Checkpoint, runner *runnerpb.Ru
 	case runner != nil && tx.Machine(runner.GetHost()) == nil:
 		return runner.GetHost() + " is no machine of the cluster: add -remote"
 	}
+	return tx.firewallIsDown()
+}
+
+// firewallIsDown names a machine for whose firewall an offline fork would have to wait, or returns "".
+func (tx *Tx) firewallIsDown() string {
 	for _, m := range tx.Machines() {
 		if m.GetDownSince() != nil {
 			return "machine " + m.GetName() + " is down, and cannot get the firewall rules for that"

@@ -2,12 +2,15 @@ package state
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/deploymentpb"
 	"waypoint/api/outdatedpb"
 	"waypoint/api/recipepb"
+	"waypoint/api/runnerpb"
 )
 
 // ImageRecord returns a copy of what is stored about the images of a workspace. It is never nil.
@@ -51,6 +54,8 @@ func (tx *Tx) Images(project, workspace string) *outdatedpb.Workspace {
 			Tag:    cmp.Or(r.GetOrigin().GetName(), r.GetSourceImage()),
 			Digest: r.GetOrigin().GetDigest(),
 			Note:   whySkipped(r, tx.Deployment(app.GetDeploymentId()).GetPlugin()),
+			Follow: r.GetOrigin().GetFollow(),
+			Bases:  r.GetOrigin().GetBases(),
 		})
 	}
 	for _, db := range serving.GetDatabases() {
@@ -66,11 +71,15 @@ func (tx *Tx) Images(project, workspace string) *outdatedpb.Workspace {
 	}
 	w := tx.ImageRecord(project, workspace)
 	for _, image := range images {
+		stored := w.Image(image.GetName())
 		if image.GetNote() != "" {
 			image.State = outdatedpb.State_STATE_SKIPPED
+			compareBases(image, stored)
 			continue
 		}
-		stored := w.Image(image.GetName())
+		if stored.GetFinding().GetDigest() == image.GetDigest() {
+			image.OutdatedSince = stored.GetOutdatedSince()
+		}
 		image.Tried = stored.GetTried()
 		if stored.GetFinding().GetTag() == image.GetTag() {
 			image.Finding = stored.GetFinding()
@@ -80,6 +89,23 @@ func (tx *Tx) Images(project, workspace string) *outdatedpb.Workspace {
 	}
 	w.Images = images
 	return w
+}
+
+// compareBases adds the stored finding to an image that the project has built, if that is about one of its bases. The
+// stored image may be nil.
+func compareBases(image, stored *outdatedpb.Image) {
+	found := stored.GetFinding()
+	isChecked := func(base *deploymentpb.Base) bool {
+		return base.GetName() == found.GetTag() && base.GetDigest() == found.GetDigest()
+	}
+	if !slices.ContainsFunc(image.GetBases(), isChecked) {
+		return
+	}
+	image.Finding = found
+	image.OutdatedSince = stored.GetOutdatedSince()
+	if image.HasNewerBase() {
+		image.Note = "It is built from " + found.GetTag() + `, which has a newer build: run "waypoint up".`
+	}
 }
 
 // whySkipped says why an app follows no tag, or returns "". The recipe may be nil.
@@ -123,3 +149,6 @@ func compareBuilds(image *outdatedpb.Image) (outdatedpb.State, string) {
 	}
 	return outdatedpb.State_STATE_OUTDATED, ""
 }
+
+// KnowsFollowedTags reports whether a runner keeps the newer tag to which an update has moved an app.
+func KnowsFollowedTags(runner *runnerpb.Runner) bool { return hasRelease(runner, "0.6") }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"waypoint/api/apppb"
+	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/access"
@@ -28,6 +29,8 @@ func (tx *Tx) RehearsalObstacle(fork *projectpb.Fork, runner *runnerpb.Runner) s
 			`. For a copy that is online, use "waypoint workspace fork"`
 	case runner != nil && tx.Machine(runner.GetHost()) == nil:
 		return runner.GetHost() + " is no machine of the cluster: add -remote"
+	case tx.Meta().NodeVersion >= 8 && tx.firewallIsDown() != "":
+		return tx.firewallIsDown()
 	}
 	return tx.lackOfRoom(c, false)
 }
@@ -44,4 +47,18 @@ func (tx *Tx) HostsOwner(ref *apppb.Ref) *apppb.Ref {
 		return ref
 	}
 	return original
+}
+
+// otherRehearsal returns a running update that rehearses first, if a queued job does that too. They take turns, because
+// many workspaces can have the same window, and the machines may have room for only one fork.
+func (tx *Tx) otherRehearsal(spec *jobpb.Spec) *jobpb.Job {
+	if !spec.GetRehearseFirst() {
+		return nil
+	}
+	for _, job := range tx.Jobs(JobFilter{States: []jobpb.State{jobpb.State_STATE_RUNNING}}) {
+		if job.GetSpec().GetRehearseFirst() {
+			return job
+		}
+	}
+	return nil
 }

@@ -57,6 +57,8 @@ func hasRelease(runner *runnerpb.Runner, release string) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
+	case spec.OnlyRehearses(), spec.IsStep(), spec.GetFollow() != "":
+		return "0.6"
 	case spec.Redeploys(), spec.GetCheckpoint().GetSavesPresent(), len(spec.GetCheckpoint().GetPoint().GetJoins()) > 0:
 		return "0.6"
 	case spec.GetCheckpoint().GetRestore() != nil, spec.GetFiles().GetRestore() != nil, spec.Evacuates():

@@ -32,6 +32,7 @@ type Scope struct {
 
 	workspaces Workspaces                             // of a user token; they limit the rights further
 	tested     func(project, workspace string) string // see WithTests; may be nil
+	rehearses  bool                                   // of a job that may work in the tests of its workspace
 }
 
 // Everything returns the scope of the servers themselves.
@@ -76,7 +77,8 @@ func OfToken(token *authpb.Token) Scope {
 	return Scope{who: "nobody"}
 }
 
-// OfJob returns the scope of a running job: its app in its workspace, or all apps of its project.
+// OfJob returns the scope of a running job: its app in its workspace, or all apps of its project. A job that rehearses
+// also has the forks that WithTests finds.
 func OfJob(spec *jobpb.Spec) Scope {
 	scope := Scope{who: "a job", rights: []policypb.Right{policypb.Right_RIGHT_READ}}
 	if spec.GetProject() == "" {
@@ -85,6 +87,10 @@ func OfJob(spec *jobpb.Spec) Scope {
 	}
 	scope.rights = append(scope.rights, policypb.Right_RIGHT_EXEC, policypb.Right_RIGHT_CHANGE)
 	scope.within = []Object{{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}}
+	if spec.Rehearses() {
+		scope.rehearses = true
+		scope.within[0].App = "" // The fork has all apps.
+	}
 	return scope
 }
 
@@ -92,6 +98,7 @@ func OfJob(spec *jobpb.Spec) Scope {
 // that says what is missing. If the caller may not see the object at all (see Sees), do not show this error: say
 // that there is no such object.
 func (s Scope) Check(right policypb.Right, o Object) error {
+	o = s.inSource(o)
 	if o.Project == "" && (right == policypb.Right_RIGHT_CHANGE || right == policypb.Right_RIGHT_EXEC) {
 		right = policypb.Right_RIGHT_ADMINISTER
 	}
@@ -115,6 +122,7 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 
 // Sees reports whether the caller may know that the object exists.
 func (s Scope) Sees(o Object) bool {
+	o = s.inSource(o)
 	inWorkspaces := o.Workspace == "" || s.workspaces.Has(s.decidingWorkspace(o))
 	return slices.Contains(s.rights, policypb.Right_RIGHT_READ) && s.contains(o.concerns) && inWorkspaces
 }

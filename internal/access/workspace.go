@@ -90,6 +90,14 @@ func (s Scope) decidingWorkspace(o Object) string {
 	return cmp.Or(o.Tested, s.tested(o.Project, o.Workspace), o.Workspace)
 }
 
+// inSource returns an object of a test as one of the tested workspace, if the caller is a job that rehearses.
+func (s Scope) inSource(o Object) Object {
+	if s.rehearses && s.tested != nil && o.Workspace != "" {
+		o.Workspace = cmp.Or(o.Tested, s.tested(o.Project, o.Workspace), o.Workspace)
+	}
+	return o
+}
+
 // CheckWorkspaceOf is CheckWorkspace for a workspace whose project is known.
 func (s Scope) CheckWorkspaceOf(project, name string) error {
 	return s.CheckWorkspace(s.decidingWorkspace(Object{Project: project, Workspace: name}))

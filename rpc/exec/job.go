@@ -25,12 +25,16 @@ func (s *Service) checkJob(ctx context.Context, open *execpb.Open) error {
 	return nil
 }
 
-// isOfJob reports whether an instance, or without one an app, belongs to the calling job's own apps.
+// isOfJob reports whether an instance, or without one an app, belongs to the calling job's own apps, or to their
+// rehearsal.
 func isOfJob(ctx context.Context, tx *state.Tx, app *apppb.Ref, instanceID string) bool {
 	if instanceID != "" {
 		app = tx.Instance(instanceID).GetApp()
 	}
-	return isFor(tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec(), app)
+	spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
+	isRehearsed := spec.Rehearses() && app.GetProject() == spec.GetProject() &&
+		tx.TestedWorkspace(app.GetProject(), app.GetWorkspace()) == spec.GetWorkspace()
+	return isRehearsed || isFor(spec, app)
 }
 
 func isFor(spec *jobpb.Spec, app *apppb.Ref) bool {

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/jobpb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -76,6 +77,15 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if _, known := jobpb.Operation_name[int32(op)]; !known || op == jobpb.Operation_OPERATION_UNSPECIFIED {
 		return errs.New(errs.Invalid, "the job's operation %d is unknown: use a client of the server's release", op)
 	}
+	if spec.IsStep() {
+		if call.From(ctx).Caller != policypb.Caller_CALLER_JOB {
+			return errs.New(errs.Invalid, "only the jobs that rehearse submit steps")
+		}
+		return nil // The state machine compares the step with the calling job.
+	}
+	if err := checkUpdate(spec); err != nil {
+		return err
+	}
 	if spec.IsPart() || spec.GetPartOf() != nil {
 		if !(spec.IsPart() || spec.BacksUpWorkspace()) || call.From(ctx).Caller != policypb.Caller_CALLER_JOB {
 			return errs.New(errs.Invalid, "only the jobs that fork or destroy a workspace submit parts")
@@ -88,7 +98,8 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.Reverts() {
 		return errs.New(errs.Invalid, `only the cluster makes jobs that revert an update: use "waypoint restore"`)
 	}
-	if spec.GetAtomic() && op != jobpb.Operation_OPERATION_UP {
+	rehearsesUp := spec.GetRehearsed() == jobpb.Operation_OPERATION_UP
+	if spec.GetAtomic() && op != jobpb.Operation_OPERATION_UP && !rehearsesUp {
 		return errs.New(errs.Invalid, `a job %q cannot be atomic: use "up"`, spec.Verb())
 	}
 	if spec.GetLost() != nil {
@@ -115,7 +126,26 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.AboutDatabase() {
 		return names.Check("database", spec.GetDatabase().GetName())
 	}
-	return checkFolder(spec, spec.ReadsProjectFile())
+	return checkFolder(spec, spec.ReadsProjectFile() || rehearsesUp)
+}
+
+// checkUpdate checks the fields for updates and their rehearsals.
+func checkUpdate(spec *jobpb.Spec) error {
+	canBeRehearsed := []jobpb.Operation{jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_UPDATE}
+	isUnset := spec.GetRehearsed() == jobpb.Operation_OPERATION_UNSPECIFIED
+	switch {
+	case spec.OnlyRehearses() && !slices.Contains(canBeRehearsed, spec.GetRehearsed()), !spec.OnlyRehearses() && !isUnset:
+		return errs.New(errs.Invalid, `a job "rehearse", and no other, names "up" or "update" as what it rehearses`)
+	case spec.GetRehearseFirst() && !spec.UpdatesImages(), spec.Rehearses() && spec.GetRehearsal():
+		return errs.New(errs.Invalid, "only an update outside of a rehearsal can begin with one")
+	case spec.OnlyRehearses() && spec.GetKeepFailed():
+		return errs.New(errs.Invalid, "a rehearsal removes its fork, so it keeps no version that fails")
+	case len(spec.GetBuilds()) > 0:
+		return errs.New(errs.Invalid, "only the step of a rehearsal names builds: leave them out")
+	case !outdatedpb.IsFollow(spec.GetFollow()):
+		return errs.New(errs.Invalid, "follow %s", outdatedpb.FollowRule)
+	}
+	return nil
 }
 
 // checkFolder checks where the runner gets the project's folder from.
@@ -254,7 +284,8 @@ func needsVersion7(spec *jobpb.Spec) bool {
 
 // needsVersion8 is the same for release 0.5.
 func needsVersion8(spec *jobpb.Spec) bool {
-	return state.FirstRelease(spec) == "0.6" || spec.GetOffline() || (spec.BacksUpWorkspace() && spec.GetPartOf() != nil)
+	isBackupOfRestore := spec.BacksUpWorkspace() && spec.GetPartOf() != nil
+	return state.FirstRelease(spec) == "0.6" || spec.GetOffline() || spec.GetRehearseFirst() || isBackupOfRestore
 }
 
 // volumeName matches the names that Docker accepts for volumes.

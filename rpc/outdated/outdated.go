@@ -78,6 +78,9 @@ func (s *Service) Configure(ctx context.Context, req *outdatedpb.ConfigureReques
 	if err != nil {
 		return nil, err
 	}
+	if req.GetWindow().GetFollow() != "" && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 8 {
+		return nil, errs.New(errs.Unimplemented, `-follow needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
+	}
 	configure := &commandpb.ImagesConfigure{Request: req}
 	_, err = s.cfg.State.Write(ctx, &commandpb.Command_ImagesConfigure{ImagesConfigure: configure})
 	return &outdatedpb.ConfigureResponse{}, err
@@ -92,6 +95,9 @@ func checkWindow(window *outdatedpb.Window) error {
 	}
 	if !window.GetMinAge().IsValid() || window.GetMinAge().AsDuration() < 0 {
 		return errs.New(errs.Invalid, "a window needs a minimum age of 0 or more")
+	}
+	if !outdatedpb.IsFollow(window.GetFollow()) {
+		return errs.New(errs.Invalid, "follow %s", outdatedpb.FollowRule)
 	}
 	return nil
 }

@@ -91,6 +91,7 @@ func (s *Service) ApplyProject(
 			Files:           files,
 			DeleteFiles:     req.GetDeleteFiles(),
 			IfVersion:       req.IfVersion,
+			GuardsUpdates:   req.GetGuardsUpdates(),
 
 			PreviewVariables:       forPreviews,
 			DeletePreviewVariables: req.GetDeletePreviewVariables(),

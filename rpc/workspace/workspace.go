@@ -76,6 +76,8 @@ func (s *Service) Inspect(ctx context.Context, req *workspacepb.InspectRequest) 
 		Contents: tx.WorkspaceContents(project, workspace),
 		Backups:  backupsInBuckets(tx, project, workspace),
 		Host:     tx.WorkspaceHost(project, workspace),
+
+		Rehearses: tx.Meta().NodeVersion >= 8,
 	}, nil
 }
 

@@ -44,6 +44,28 @@ func Advice(app App, clients []string) string {
 	return ""
 }
 
+// IsSafeServer reports whether an app is known to be a database server that does nothing by itself, and whose files have
+// all that it has confirmed.
+func IsSafeServer(app App) bool {
+	options := wordsOf(slices.Concat(app.Settings, app.Command))
+	switch {
+	case app.isOnly("valkey-server", "valkey"), app.isOnly("redis-server", "redis"):
+		return options.last("appendonly") == "yes" && options.last("appendfsync") == "always"
+	case app.isOnly("postgres", "postgres", "postgresql", "postgis", "pgvector"),
+		app.isOnly("mariadbd", "mariadb"),
+		app.isOnly("mysqld", "mysql", "mysql-server", "percona", "percona-server"):
+		return Advice(app, nil) == ""
+	}
+	return false
+}
+
+// isOnly reports whether the app has one of a server's images, and runs nothing but that server.
+func (a App) isOnly(server string, images ...string) bool {
+	name, _ := a.nameAndTag()
+	startsServer := len(a.Command) == 0 || strings.HasPrefix(a.Command[0], "-") || path.Base(a.Command[0]) == server
+	return startsServer && slices.Contains(images, name)
+}
+
 // runs reports whether the app's command names a server, or leaves the choice to one of that server's images.
 func (a App) runs(server string, images ...string) bool {
 	command := wordsOf(a.Command)

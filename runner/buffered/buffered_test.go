@@ -59,3 +59,26 @@ func TestTheLastValueCountsHoweverItIsWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyKnownServersWithSafeSettingsStayDuringAnUpdate(t *testing.T) {
+	for line, want := range map[string]bool{
+		"postgres:17":                                                true,
+		"ghcr.io/immich-app/postgres:14":                             true,
+		"mariadb:11.4 --max-connections=9":                           true,
+		"redis:7 redis-server --appendonly yes --appendfsync always": true,
+		"postgres:17 -c synchronous_commit=off":                      false,
+		"mysql:8 --innodb-flush-log-at-trx-commit=0":                 false,
+		"postgres:17 sh /backup-loop":                                false,
+		"postgres:17 pg_dump -U postgres":                            false,
+		"shop:1 wait-for postgres 5432 -- worker":                    false,
+		"redis:7":                  false,
+		"redis:7 --appendonly yes": false,
+		"mongo:8":                  false,
+		"wordpress:6":              false,
+	} {
+		words := strings.Fields(line)
+		if got := buffered.IsSafeServer(buffered.App{Image: words[0], Command: words[1:]}); got != want {
+			t.Errorf("%s: got %t", line, got)
+		}
+	}
+}

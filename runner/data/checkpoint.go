@@ -3,17 +3,13 @@ package data
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"waypoint/api/checkpointpb"
-	"waypoint/api/recipepb"
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/runner/job"
-	"waypoint/runner/recipe"
 )
 
 const (
@@ -66,24 +62,4 @@ func AwaitDurable(ctx context.Context, j Job, c *checkpointpb.Checkpoint) error 
 		return err
 	}
 	return j.copies().AwaitCopied(ctx, c)
-}
-
-// ListRecipes returns the recipes of a checkpoint's apps, without their content.
-func ListRecipes(ctx context.Context, j *job.Job, c *checkpointpb.Checkpoint) ([]*recipepb.Recipe, error) {
-	answer, err := recipepb.NewRecipeServiceClient(j.Conn).List(ctx, &recipepb.ListRequest{CheckpointId: c.GetId()})
-	if err != nil {
-		return nil, fmt.Errorf("list the versions of the backup: %w", err)
-	}
-	return answer.GetRecipes(), nil
-}
-
-// OpenRecipe returns a recipe with its content, whose secrets the job hides from now on.
-func OpenRecipe(ctx context.Context, j *job.Job, row *recipepb.Recipe) (recipe.Opened, error) {
-	answer, err := recipepb.NewRecipeServiceClient(j.Conn).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
-	if err != nil {
-		return recipe.Opened{}, fmt.Errorf("get the settings of the version: %w", err)
-	}
-	content, err := recipe.Decode(answer.GetContent())
-	j.Log.Hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
-	return recipe.Opened{Recipe: row, Content: content}, err
 }

@@ -6,6 +6,7 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -28,6 +29,9 @@ const (
 	// recordTimeout is the limit for recording a result.
 	recordTimeout = 30 * time.Second
 )
+
+// ErrCanceled is the cause with which the context of a job ends if a user has canceled it.
+var ErrCanceled = errors.New("the job was canceled")
 
 // Job is one attempt of a job, as its stages see it.
 type Job struct {

@@ -120,7 +120,15 @@ type Artifact struct {
 	Image *Image
 	// Values are for platforms, and for the project file, which reads them as artifact.NAME.
 	Values map[string]string
+	// Bases are the images of registries from which a builder has made the image. There are at most MaxBases.
+	Bases []Base
 }
+
+// MaxBases is how many bases the cluster records for an image.
+const MaxBases = 8
+
+// Base is the build of a tag.
+type Base struct{ Name, Digest string }
 
 // Image is a container image.
 type Image struct {

@@ -12,6 +12,8 @@ import (
 type Puller interface {
 	// Pulls returns the image's name with its tag, and when it is pulled. The name is empty if it has a digest.
 	Pulls() (name string, policy PullPolicy)
+	// Follows returns the attribute "follow", which may be empty.
+	Follows() string
 }
 
 // PullPolicy says when a tag is pulled: one of the constants, "daily", "weekly", or a period such as "every_1d12h". The

@@ -61,6 +61,20 @@ func evaluateMap(expr hcl.Expression, scope *hcl.EvalContext) (stringMap, hcl.Di
 	return m, diags
 }
 
+// setAtomic evaluates the attribute "atomic".
+func setAtomic(p *Project, expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostics {
+	value, diags := expr.Value(scope)
+	p.AtomicIfPossible = value.RawEquals(cty.StringVal("auto"))
+	if diags.HasErrors() || p.AtomicIfPossible {
+		return diags
+	}
+	p.Atomic, diags = boolValue(expr, scope, false)
+	if diags.HasErrors() {
+		return hcl.Diagnostics{hclfile.Invalid(expr.Range(), "Invalid value", `This must be true, false or "auto".`)}
+	}
+	return nil
+}
+
 // boolValue evaluates an attribute that is true or false. If the attribute is not set, it returns fallback.
 func boolValue(expr hcl.Expression, scope *hcl.EvalContext, fallback bool) (bool, hcl.Diagnostics) {
 	value, diags := expr.Value(scope)

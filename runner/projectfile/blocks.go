@@ -30,7 +30,8 @@ type rootBlock struct {
 	// `depends_on` says otherwise. The default is false: one app is built and started after the other.
 	Parallel boolExpr `hcl:"parallel,optional"`
 	// Atomic makes each `up` an [atomic update](../guides/updates.md), also one from Git or the web UI. It does not apply
-	// to the first `up` of a workspace, to forks or to previews. The default is false.
+	// to the first `up` of a workspace, to forks or to previews. With `"auto"`, a deployment is atomic if the workspace has
+	// data, and all of that can go back. The default is false.
 	Atomic boolExpr `hcl:"atomic,optional"`
 
 	Variables []variableBlock `hcl:"variable,block"`

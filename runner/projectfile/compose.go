@@ -172,6 +172,7 @@ func (l *loader) readCompose() ([]byte, error) {
 		KeepsDirectories: original.KeepsDirectories,
 		RunsWithoutURL:   runsWithoutURL,
 		Legacy:           original.Legacy,
+		GuardsUpdates:    original.GuardsUpdates,
 	})
 	if err != nil {
 		return nil, err

@@ -146,8 +146,7 @@ func (l *loader) load(root *rootBlock) hcl.Diagnostics {
 	}
 	l.project.Parallel, d = boolValue(root.Parallel, scope, false)
 	diags = append(diags, d...)
-	l.project.Atomic, d = boolValue(root.Atomic, scope, false)
-	diags = append(diags, d...)
+	diags = append(diags, setAtomic(l.project, root.Atomic, scope)...)
 	l.project.Unsupported = unsupportedBlocks(root, l.dir)
 	for _, block := range root.Databases {
 		diags = append(diags, l.addDatabase(block, scope)...)

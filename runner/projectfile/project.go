@@ -37,8 +37,8 @@ type Project struct {
 	Volumes   []Volume
 	// Parallel says that apps are built side by side, and start together unless one depends on another.
 	Parallel bool
-	// Atomic says that "up" changes all apps and data, or nothing.
-	Atomic bool
+	// Atomic says that "up" changes all apps and data, or nothing. AtomicIfPossible leaves that to the job.
+	Atomic, AtomicIfPossible bool
 	// Previews is the preview block, or nil.
 	Previews *previewpb.Settings
 	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but
@@ -267,8 +267,9 @@ type Options struct {
 	// RunsWithoutURL reports whether an app has been released without a URL. Only jobs set it, and only Compose files
 	// need it: see Project.HasImpliedURL.
 	RunsWithoutURL func(app string) (bool, error)
-	// Legacy is that of compose.Options.
-	Legacy compose.Legacy
+	// Legacy and GuardsUpdates are those of compose.Options.
+	Legacy        compose.Legacy
+	GuardsUpdates bool
 	// Draft is evaluated in place of the file, which need not exist.
 	Draft *Draft
 }

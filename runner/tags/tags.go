@@ -150,7 +150,8 @@ func (t Tag) Recognize(ctx context.Context, origin *deploymentpb.Origin, values 
 	}
 }
 
-// Pull returns the build with a digest, together with the project's files that the served image has.
+// Pull returns the build with a digest, together with the project's files that the served image has. The tag may be a
+// newer one than that which serves.
 func (t Tag) Pull(ctx context.Context, digest string) (Choice, error) {
 	found, err := t.Images.Find(ctx, engine.WithDigest(t.Name, digest), t.artifact(), t.Output)
 	if err != nil {
@@ -159,6 +160,11 @@ func (t Tag) Pull(ctx context.Context, digest string) (Choice, error) {
 	found.PulledDigest = digest
 	choice := t.describe(found, true)
 	choice.Origin.PullPolicy = t.Served.Origin.GetPullPolicy()
+	choice.Origin.Follow = t.Served.Origin.GetFollow()
+	choice.Origin.FileName = t.Served.Origin.GetFileName()
+	if !t.Served.has(t.Name) {
+		choice.Origin.FileName = cmp.Or(t.Served.Origin.GetFileName(), t.Served.Origin.GetName())
+	}
 	if paths := t.Served.Origin.GetAddedPaths(); len(paths) > 0 {
 		old, err := t.Images.Find(ctx, t.Served.Image, &plugin.Artifact{}, t.Output)
 		if err != nil {
@@ -190,6 +196,7 @@ func (t Tag) Recover(ctx context.Context) error {
 func (t Tag) Keep(ctx context.Context, policy plugin.PullPolicy) (Choice, error) {
 	origin := proto.CloneOf(t.Served.Origin)
 	origin.AddedPaths = nil
+	origin.FileName = "" // The project file names this tag by now. Otherwise KeepFollowed is the caller.
 	if t.Served.has(t.Name) {
 		origin.Name = t.Name // The project file may spell it differently by now.
 	}

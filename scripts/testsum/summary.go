@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -113,9 +114,23 @@ func (s *summary) handlePackage(e event) {
 func (s *summary) failTest(pkg, name string) {
 	run := s.running[pkg]
 	fmt.Fprintf(s.out, "%s", run.tests[name])
-	s.failed = append(s.failed, pkg+" "+name)
+	s.failed = append(s.failed, pkg+" "+name+lastEntries(run.tests[name]))
 	run.hasFailure = true
 	delete(run.tests, name)
+}
+
+// logEntry matches the first line of what a test has logged with one call.
+var logEntry = regexp.MustCompile(`(?m)^ {4,8}\w+\.go:\d+: .{0,300}`)
+
+// lastEntries returns the first lines of a test's last entries, each after a line break. The reason of a failure is usually
+// among them, and a log that is cut short may have only the totals.
+func lastEntries(output []byte) (text string) {
+	const count = 6
+	entries := logEntry.FindAll(output, -1)
+	for _, entry := range entries[max(0, len(entries)-count):] {
+		text += "\n" + string(entry)
+	}
+	return text
 }
 
 // failPackage fails the tests that a panic or a timeout has cut short. If no test explains the failure, the package counts

@@ -42,7 +42,11 @@ func TestEachKindOfFailureIsShownAndCounted(t *testing.T) {
 			func TestFails(t *testing.T) { t.Run("part", func(t *testing.T) { t.Error("the reason") }) }
 			func TestExits(t *testing.T) { os.Exit(3) }`,
 	}))
-	for _, want := range []string{"undefined: missing", "a leak", "the reason", "m/mixed TestExits", "1 passed, 4 failed, 1 skipped"} {
+	_, totals, _ := strings.Cut(printed, "FAILED:")
+	if !strings.Contains(totals, "the reason") {
+		t.Errorf("the totals lack the reason:\n%s", totals)
+	}
+	for _, want := range []string{"undefined: missing", "a leak", "m/mixed TestExits", "1 passed, 4 failed, 1 skipped"} {
 		if !strings.Contains(printed, want) {
 			t.Errorf("%q is missing in\n%s", want, printed)
 		}

@@ -111,7 +111,7 @@ func TestUpdatesKeepTheLoginAndRefreshTheDatabase(t *testing.T) {
 func (u *tagUser) inWindow(minAge, want string) {
 	u.Helper()
 	newestJob := func() string {
-		out, err := u.cluster.Command(u.Context(), "job", "list", "-json").Output()
+		out, err := u.cluster.Command(u.Context(), "job", "list", "-workspace=default", "-json").Output()
 		must.NoError(u, err)
 		var list struct{ Jobs []struct{ ID string } }
 		must.NoError(u, json.Unmarshal(out, &list))

@@ -27,6 +27,8 @@ const (
 	electionBar = 25 * time.Second
 	// holdBar is for a whole site, during an atomic update or a restore.
 	holdBar = 15 * time.Second
+	// rehearsedHoldBar is for a rehearsed update of apps with checks.
+	rehearsedHoldBar = 7 * time.Second
 )
 
 // timedApache runs Apache, and leaves a file in the volume at each step of its life.

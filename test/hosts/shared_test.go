@@ -25,6 +25,7 @@ func TestAFailedUpdateChangesNothing(t *testing.T) {
 		subtest(l, s.project+" is rolled back", s.failAndRollBack)
 	}
 	subtest(l, "a tag moves", followTag)
+	subtest(l, "a site is atomic where it can be", deployAtomicallyIfPossible)
 }
 
 // TestWhatWasLostComesBack loses data in three ways, first without a bucket and then with one. Both sites do so at once.

@@ -49,6 +49,26 @@ type versionedSite struct {
 	*site
 	good    func() map[string]string // returns another version each time
 	harmful map[string]string
+	hasKeys bool // it has the service of defaultRedis
+}
+
+// defaultRedis confirms writes that it saves only when it stops.
+const defaultRedis = `  keys: {image: "redis:7", restart: always, volumes: ["keys:/data"]}
+
+volumes:
+  keys:`
+
+// setUnsavedKey writes to the site's Redis, if it has one. The returned function checks that the key is still there.
+func (s versionedSite) setUnsavedKey(l *Lab) (verify func()) {
+	if !s.hasKeys {
+		return func() {}
+	}
+	redis := []string{"exec", "-project=" + s.project, "-app=keys", "--", "redis-cli"}
+	value := rand.Text()
+	l.Until(recovery, func() error { return l.wantOutput("OK", append(redis, "set", "unsaved", value)...) })
+	return func() {
+		l.Until(time.Minute, func() error { return l.wantOutput(value, append(redis, "get", "unsaved")...) })
+	}
 }
 
 // edited returns a copy of a project's files, with one replacement in one file.
@@ -63,12 +83,14 @@ func edited(l *Lab, files map[string]string, name, old, replacement string) map[
 }
 
 func deployVersionedWordPress(l *Lab) versionedSite {
-	files := filesOf(l, wordpressExample)
+	deployed := deployWordPress(l)
+	files := edited(l, filesOf(l, wordpressExample), "compose.yaml", "\nvolumes:", "\n"+defaultRedis)
+	upIn(l, deployed.project, files)
 	good := func() map[string]string {
 		return edited(l, files, "compose.yaml", "environment:", "environment:\n      VERSION: v"+rand.Text())
 	}
 	harmful := edited(l, files, "compose.yaml", "image: wordpress:6", harmfulWordPress)
-	return versionedSite{site: deployWordPress(l), good: good, harmful: harmful}
+	return versionedSite{site: deployed, good: good, harmful: harmful, hasKeys: true}
 }
 
 func deployVersionedGuestbook(l *Lab) versionedSite {

@@ -89,7 +89,7 @@ func startSite(t *testing.T) *Lab {
 
 // wantShortHold visits the site during a command, which must fail no request. The site's apps stop and start at once,
 // so the whole pause counts.
-func wantShortHold(l *Lab, command ...string) Count {
+func wantShortHold(l *Lab, bar time.Duration, command ...string) Count {
 	stop := visitSite(l)
 	l.Waypoint(command...)
 	count := stop()
@@ -97,25 +97,37 @@ func wantShortHold(l *Lab, command ...string) Count {
 	if count.FailedReads+count.FailedWrites > 0 {
 		l.t.Errorf("visitors have noticed the %s: %s", command[0], count)
 	}
-	if count.Pause > holdBar && *bars {
-		l.t.Errorf("the bar is %s", holdBar)
+	if count.Pause > bar && *bars {
+		l.t.Errorf("the bar is %s", bar)
 	}
 	return count
 }
 
 func goodUpdate(l *Lab) {
 	pushSite(l, fmt.Sprintf(workingScript, "second"), "true")
-	wantShortHold(l, "update", "-project=site").WantNoLoss(l.t)
+	wantShortHold(l, holdBar, "update", "-project=site").WantNoLoss(l.t)
 	awaitText(l, "a", urlOf("web"), "second stored")
+}
+
+// rehearsedUpdate gives the worker a check first, because an app without one keeps its 10 seconds.
+func rehearsedUpdate(l *Lab) {
+	files := edited(l, map[string]string{"compose.yaml": siteCompose}, "compose.yaml", `[sleep, "86400"]`,
+		`[sleep, "86400"]`+"\n    healthcheck: {test: [CMD, pidof, sleep]}")
+	upIn(l, "site", files, "-host=a")
+	pushSite(l, fmt.Sprintf(workingScript, "third"), "true")
+	l.Waypoint("update", "-project=site", "-rehearse")
+	wantShortHold(l, rehearsedHoldBar, "update", "-project=site").WantNoLoss(l.t)
+	awaitText(l, "a", urlOf("web"), "third stored")
 }
 
 // TestHoldsOfASite is the part of "make bench-update" that needs machines.
 func TestHoldsOfASite(t *testing.T) {
 	l := startSite(t)
 	subtest(l, "a good update", goodUpdate)
+	subtest(l, "a rehearsed update", rehearsedUpdate)
 	subtest(l, "a restore from the machines", func(l *Lab) {
 		backup := backUpOnMachines(l, "site")
-		if wantShortHold(l, "restore", "-project=site", approve, backup).Lost == 0 {
+		if wantShortHold(l, holdBar, "restore", "-project=site", approve, backup).Lost == 0 {
 			l.t.Error("the restored site has all writes from after its backup")
 		}
 	})

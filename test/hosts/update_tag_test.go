@@ -87,3 +87,25 @@ func followTag(l *Lab) {
 	awaitText(l, "a", urlOf("page"), "second", "onward", "original", "migrated")
 	wantAll(l.t, l.Waypoint("outdated", "-project=page"), "up to date")
 }
+
+// deployAtomicallyIfPossible deploys a site with the setting "auto", until it gets a directory that cannot go back.
+func deployAtomicallyIfPossible(l *Lab) {
+	const compose = `x-waypoint: {atomic: auto}
+services:
+  auto:
+    image: busybox
+    command: [sh, -c, "echo %s >>/data/index.html; exec httpd -f -p 8080 -h /data"]
+    ports: ["8080:8080"]
+    volumes: ["data:/data"%s]
+volumes:
+  data:
+`
+	up := func(word, mount string) string {
+		printed := upIn(l, "auto", map[string]string{"compose.yaml": fmt.Sprintf(compose, word, mount)}, "-host=a")
+		awaitText(l, "a", urlOf("auto"), "first", word)
+		return printed
+	}
+	up("first", "")
+	wantAll(l.t, up("second", ""), "==> hold")
+	wantAll(l.t, up("third", `, "/srv:/srv"`), "This deployment is not atomic, because app auto writes to the directory /srv")
+}

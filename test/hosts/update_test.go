@@ -26,6 +26,7 @@ const revertLimit = 6 * time.Minute
 type updateFault struct {
 	name       string
 	hitsRunner bool // The update runs on that machine too.
+	cutsPower  bool
 	inject     func(*Lab, string)
 }
 
@@ -37,8 +38,8 @@ func updateFaults() []updateFault {
 	return []updateFault{
 		{name: "leader", inject: kill("waypoint-server")},
 		{name: "runner", hitsRunner: true, inject: kill("waypoint-runner")},
-		{name: "writer", inject: powerOff},
-		{name: "all three", hitsRunner: true, inject: powerOff},
+		{name: "writer", cutsPower: true, inject: powerOff},
+		{name: "all three", hitsRunner: true, cutsPower: true, inject: powerOff},
 	}
 }
 
@@ -46,13 +47,15 @@ func updateFaults() []updateFault {
 type updateStep struct {
 	name, text string
 	isGood     bool // Only a version that works gets that far.
+	// isBeforeBackup says that the other machines may lack the update's backup.
+	isBeforeBackup bool
 }
 
 func updateSteps() []updateStep {
 	return []updateStep{
-		{name: "hold", text: "==> hold"},
-		{name: "stop", text: "==> stop apps"},
-		{name: "checkpoint", text: "==> take backup"},
+		{name: "hold", text: "==> hold", isBeforeBackup: true},
+		{name: "stop", text: "==> stop apps", isBeforeBackup: true},
+		{name: "checkpoint", text: "==> take backup", isBeforeBackup: true},
 		{name: "deploy", text: ": starting"},
 		{name: "verify", text: "==> verify", isGood: true},
 		{name: "commit", text: "==> commit", isGood: true},
@@ -105,6 +108,7 @@ func TestARevertEndsWithoutAMemberThatIsCutOff(t *testing.T) {
 }
 
 func (s versionedSite) update(l *Lab) {
+	defer s.setUnsavedKey(l)()
 	verify := visitAll(l, s.site)
 	wantAll(l.t, upIn(l, s.project, s.good(), "-atomic"), "commit")
 	verify()
@@ -130,6 +134,7 @@ func (s versionedSite) failRehearsal(l *Lab) {
 }
 
 func (s versionedSite) failAtomically(l *Lab) {
+	defer s.setUnsavedKey(l)()
 	verify := visitAll(l, s.site)
 	harness.Prints(l.t, upCommand(l, s.project, s.harmful, "-atomic"), 1, damageDone)
 	verify()
@@ -168,6 +173,10 @@ func interruptUpdates(l *Lab, step updateStep, fault updateFault, sites ...versi
 	var before []string
 	for _, s := range sites {
 		before = append(before, servingVersions(l, s.project))
+	}
+	// A Redis loses its unsaved keys with its machine. Only the first site is known to have its backup by then.
+	if !fault.cutsPower || !step.isBeforeBackup {
+		defer sites[0].setUnsavedKey(l)()
 	}
 	for _, s := range sites {
 		files := s.harmful

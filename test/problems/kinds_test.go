@@ -29,8 +29,10 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/recipepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
 	"waypoint/api/volumepb"
@@ -170,6 +172,14 @@ func projectExamples() map[problems.Kind]example {
 		}},
 		problems.JobFailed: {"deployment/job/shop/web/default/", "the build broke", func(w *world) {
 			w.job("1", jobpb.Operation_OPERATION_UP, "web", jobpb.State_STATE_FAILED)
+		}},
+		problems.ImagesOutdated: {"deployment/outdated/shop/default/", "web runs an old build of wiki:1", func(w *world) {
+			put(w, &recipepb.Recipe{Id: "web", App: shop("web"), Origin: &deploymentpb.Origin{Name: "wiki:1", Digest: "old"}})
+			found := &outdatedpb.Finding{Tag: "wiki:1", Digest: "old", NewestDigest: "new"}
+			images := []*outdatedpb.Image{{Name: "web", Finding: found, OutdatedSince: in(-30 * day)}}
+			w.project(func(p *projectpb.Project) {
+				p.ImageRecords = []*outdatedpb.Workspace{{Project: "shop", Workspace: "default", Images: images}}
+			})
 		}},
 		problems.RepositoryUnreadable: {"deployment/repository/shop/", "wrong password", func(w *world) {
 			w.project(func(p *projectpb.Project) { p.Source = &gitpb.Source{Problem: "wrong password"} })

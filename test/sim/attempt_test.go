@@ -22,6 +22,7 @@ func jobModels() map[jobpb.Operation]func(*attempt) {
 		jobpb.Operation_OPERATION_MACHINE:           moveInstances,
 		jobpb.Operation_OPERATION_EVACUATE:          moveInstances,
 		jobpb.Operation_OPERATION_UP:                up,
+		jobpb.Operation_OPERATION_REHEARSE:          rehearse,
 		jobpb.Operation_OPERATION_REDEPLOY:          redeploy,
 		jobpb.Operation_OPERATION_RESTORE:           undoLostJob,
 		jobpb.Operation_OPERATION_DESTROY:           destroyApps,

@@ -26,7 +26,7 @@ func up(a *attempt) {
 		atomically(a, func() { deploy(a) })
 		a.reach("an atomic update")
 	} else {
-		a.needsCheckpoint = len(a.site.volumes())+len(a.site.databases()) > 0 && a.spec.GetImport() == nil
+		a.needsCheckpoint = len(a.site.volumes())+len(a.site.databases()) > 0 && a.spec.GetImport() == nil && !a.spec.GetRehearsal()
 		ensureDatabase(a)
 		deploy(a)
 	}

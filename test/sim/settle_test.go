@@ -107,6 +107,8 @@ func business(w *world) string {
 		return "it patches machines"
 	case w.tx.TestFork() != nil:
 		return "it tests a backup"
+	case slices.ContainsFunc(w.tx.Forks(project), (*projectpb.Fork).GetIsRehearsal):
+		return "the fork of a rehearsal is left"
 	case slices.ContainsFunc(w.tx.AllCopies(), isChanging):
 		return "a volume is not in use"
 	}

@@ -31,6 +31,7 @@ func userCommands() []userCommand {
 	return []userCommand{
 		{"up", 2, func(p *process, s *site) { runUp(p, s, false) }},
 		{"up -atomic", 5, func(p *process, s *site) { runUp(p, s, true) }},
+		{"up -rehearse", 1, runRehearsal},
 		{"rollback -data", 3, runRollback},
 		{"destroy", 1, runDestroy},
 		{"machine recover", 1, runRedeploy},

@@ -55,7 +55,7 @@ func forkWorkspace(a *attempt) {
 	}
 	a.call(&commandpb.ForkFinish{})
 	a.site.endReplacement()
-	if keptID != "" && len(c.GetApps()) > 0 {
+	if (keptID != "" || a.spec.GetRehearsal()) && len(c.GetApps()) > 0 {
 		deploy(a)
 	}
 }

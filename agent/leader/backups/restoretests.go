@@ -22,7 +22,8 @@ const (
 	testLimit      = 12 * time.Hour
 	// removalRetry is the time after which a failed removal is repeated.
 	removalRetry = 5 * time.Minute
-	// abandonedAfter is how long the fork of a rehearsal stays without a job. Its command sends requests in that time.
+	// abandonedAfter is how long the fork of a rehearsal stays without a job. The command of an older release sends
+	// requests in that time.
 	abandonedAfter = 5 * time.Minute
 )
 
@@ -52,7 +53,7 @@ func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
 }
 
-// nextOfRehearsals is like next, for removing the forks that the commands of rehearsals have left behind.
+// nextOfRehearsals is like next, for removing the forks that rehearsals have left behind.
 func nextOfRehearsals(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	wait := maxWait
 	for _, fork := range tx.Forks("") {
@@ -93,9 +94,11 @@ func endTest(tx *state.Tx, fork *projectpb.Fork, now time.Time) (commandpb.Kind,
 		case spec.GetWorkspace() != fork.GetWorkspace() || !(removes || spec.TestsRestore() || spec.GetRehearsal()):
 		case !state.JobEnded(job):
 			return cancelIfLate(job, now)
+		case spec.IsStep() && tx.Job(spec.GetStepOf().GetJobId()).GetState() == jobpb.State_STATE_RUNNING:
+			return nil, maxWait
 		case removes:
 			wait = max(wait, job.GetEndedAt().AsTime().Add(removalRetry).Sub(now))
-		case spec.GetRehearsal():
+		case spec.GetRehearsal() && !spec.IsStep():
 			wait = max(wait, job.GetEndedAt().AsTime().Add(abandonedAfter).Sub(now))
 		}
 	}

@@ -105,7 +105,7 @@ func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected [
 			continue
 		}
 		able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
-			return !mayTake(r, job) || isCutOff(c.tx, r)
+			return !mayTake(r, job) || isCutOff(c.tx, r) || c.tx.AwaitsOfflineRules(r, job.GetSpec())
 		})
 		isWilling := func(r *runnerpb.Runner) bool { return !c.silent[r.GetId()] && !c.tx.Drained(r.GetHost()) }
 		if len(able) > 0 {
@@ -206,6 +206,9 @@ func (c capacity) besideData(job *jobpb.Job) []*runnerpb.Runner {
 	spec := job.GetSpec()
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
 	from := cmp.Or(spec.GetFork().GetFrom(), c.tx.Fork(project, workspace).GetFrom())
+	if spec.OnlyRehearses() { // Its steps run on its runner.
+		from = workspace
+	}
 	if from == "" && !c.tx.IsDisposable(project, workspace) {
 		return nil
 	}

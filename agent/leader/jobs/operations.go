@@ -14,6 +14,7 @@ type scope struct {
 	project, workspace string
 	volumes            bool // the names in this scope are those of volumes
 	machines           bool // the scope is taken by a job about a machine
+	rehearsals         bool // the scope is taken by an update that rehearses first
 }
 
 // newOperations returns the apps of the running jobs and of those that are being
@@ -31,6 +32,11 @@ func newOperations(running []*jobpb.Job, assigning map[string]Assignment) operat
 
 // add adds the apps of a job and reports whether all of them were free.
 func (ops operations) add(spec *jobpb.Spec) bool {
+	// An update that cannot start must not keep those of other workspaces from rehearsing.
+	return ops.addApps(spec) && (!spec.GetRehearseFirst() || ops.take(scope{rehearsals: true}, ""))
+}
+
+func (ops operations) addApps(spec *jobpb.Spec) bool {
 	if !spec.IsExclusive() {
 		return true
 	}

@@ -12,6 +12,8 @@ import (
 	"waypoint/fsm/state"
 )
 
+const waitingForFirewalls = `waiting for the firewalls of all machines to keep its apps offline: see "waypoint machine list"`
+
 // Waiting tells users what a queued job is waiting for. It is empty for a job that
 // is not queued or is about to be assigned.
 func Waiting(tx *state.Tx, job *jobpb.Job) string {
@@ -95,7 +97,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	}
 	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return tx.AwaitsOfflineRules(r, job.GetSpec()) })
 	if len(attached) == 0 {
-		return `waiting for the firewalls of all machines to keep its apps offline: see "waypoint machine list"`
+		return waitingForFirewalls
 	}
 	enforces := func(r *runnerpb.Runner) bool { return tx.Enforces(r, job) }
 	if candidates := (capacity{tx: tx, runners: attached}).candidates(job); !slices.ContainsFunc(candidates, enforces) {
@@ -137,6 +139,10 @@ func waitingForNamedRunner(tx *state.Tx, id string, job *jobpb.Job) string {
 		return fmt.Sprintf("waiting for runner %s to connect", id)
 	case !tx.Enforces(runner, job):
 		return waitingForUpgrade(runner)
+	case tx.AwaitsOfflineRules(runner, job.GetSpec()):
+		return waitingForFirewalls
+	case job.GetSpec().IsStep():
+		return ""
 	}
 	return waitingForSlot(tx, []*runnerpb.Runner{runner}, job)
 }

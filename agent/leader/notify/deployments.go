@@ -113,19 +113,40 @@ func (s *scan) reportWeeklyUpdate(job *jobpb.Job) {
 	if !job.IsWeeklyUpdate() || !problems.Exists(s.tx, ref) || !s.isNew(job, key) {
 		return
 	}
-	var apps []string
-	for _, stage := range job.GetStages() {
-		if stage.GetName() == "pull" {
-			apps = append(apps, stage.GetApp()+" runs "+stage.GetMessage()+".")
-		}
-	}
 	s.put(&notifypb.Event{
 		Key:      key,
 		App:      ref,
 		Resolved: true,
 		Title:    "Weekly update of " + problems.AppName(ref) + " succeeded",
-		Impact:   strings.Join(apps, " "),
-		Next:     "waypoint job watch " + job.GetId(),
+		Impact:   describeUpdate(job),
+		Next:     undoOf(s.tx, job),
 		At:       job.GetEndedAt(),
 	}, 0)
+}
+
+// describeUpdate says what an update has installed and left out, and whether it was rehearsed.
+func describeUpdate(job *jobpb.Job) string {
+	var installed, others []string
+	for _, stage := range job.GetStages() {
+		switch name, text := stage.GetName(), stage.GetMessage(); {
+		case name == jobpb.PullStage:
+			installed = append(installed, stage.GetApp()+" runs "+text+".")
+		case name == jobpb.KeepStage:
+			others = append(others, stage.GetApp()+" stays as it is. "+text)
+		case name == jobpb.RehearsalStage && stage.GetState() == jobpb.StageState_STAGE_STATE_SUCCEEDED:
+			installed = append(installed, "The rehearsal has "+text+".")
+		case name == jobpb.RehearsalStage:
+			installed = append(installed, "It was not rehearsed: "+text+".")
+		}
+	}
+	return strings.Join(append(installed, others...), " ")
+}
+
+// undoOf says how to go back to before an update.
+func undoOf(tx *state.Tx, job *jobpb.Job) string {
+	flags := "-project=" + job.GetSpec().GetProject() + " -workspace=" + job.GetSpec().GetWorkspace()
+	if c := tx.CheckpointOf(job); c != nil {
+		return "to undo it, with all that was written since: waypoint restore " + flags + " " + c.GetId()
+	}
+	return "to find the backup from before it: waypoint backup list " + flags
 }

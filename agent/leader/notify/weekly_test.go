@@ -22,10 +22,17 @@ func TestWeeklyUpdatesAreToldUnlessNothingWasNew(t *testing.T) {
 		}
 		ends(jobpb.State_STATE_SUCCEEDED, &jobpb.Stage{Name: "pull", App: "web", Message: "web:1"}, &jobpb.Stage{Name: "deploy", App: "web"})
 		w.says(w.hears(soon, "Weekly update of shop succeeded")[0], "web runs web:1")
+		pulled := &jobpb.Stage{Name: jobpb.PullStage, App: "web", Message: "web:2"}
+		rehearsal := &jobpb.Stage{Name: jobpb.RehearsalStage, State: jobpb.StageState_STAGE_STATE_SKIPPED, Message: "no room"}
+		ends(jobpb.State_STATE_SUCCEEDED, pulled, rehearsal, &jobpb.Stage{Name: "deploy", App: "web"})
+		w.says(w.hears(soon, "Weekly update of shop succeeded")[0], "It was not rehearsed: no room.")
 		w.elect()
 		ends(jobpb.State_STATE_CANCELED)
 		w.hears(soon, "Deployment of shop failed")
 		ends(jobpb.State_STATE_SUCCEEDED)
 		w.hears(soon)
+		rehearsal = &jobpb.Stage{Name: jobpb.RehearsalStage, State: jobpb.StageState_STAGE_STATE_FAILED, Message: "orders are gone"}
+		ends(jobpb.State_STATE_FAILED, pulled, rehearsal)
+		w.says(w.hears(soon, "Weekly update of shop was held back again")[0], "Not installed: web:2 for web.")
 	})
 }

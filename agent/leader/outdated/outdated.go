@@ -53,16 +53,19 @@ func plan(tx *state.Tx, now time.Time, mayCheck bool) (due []commandpb.Kind) {
 	for _, w := range tx.ListImages("", "") {
 		project, workspace := w.GetProject(), w.GetWorkspace()
 		isUpdating := slices.ContainsFunc(tx.UnfinishedJobs(project, workspace), (*jobpb.Job).IsWeeklyUpdate)
-		if !w.FollowsTags() || isUpdating || tx.WorkspaceRestore(project, workspace).IsUnfinished() {
+		if !w.HasQuestions() || isUpdating || tx.WorkspaceRestore(project, workspace).IsUnfinished() {
 			continue
 		}
 		host := tx.WorkspaceHost(project, workspace)
 		needsCheck := !w.GetDailyOff() && now.Sub(w.GetCheckedAt().AsTime()) >= checkEvery
 		switch {
-		case isOpen(w, now) && tx.DrainingDataHost(state.WorkspaceOf(w)) == "": // Patching may have the same window.
-			due = append(due, submit(jobpb.Operation_OPERATION_UPDATE, w, host))
+		case w.FollowsTags() && isOpen(w, now) && tx.DrainingDataHost(state.WorkspaceOf(w)) == "": // Patching may have the same window.
+			update := newJob(jobpb.Operation_OPERATION_UPDATE, w, host)
+			update.RehearseFirst = tx.Meta().NodeVersion >= 8
+			update.Follow = w.GetWindow().GetFollow() // This keeps the job from runners that cannot follow.
+			due = append(due, submit(update))
 		case mayCheck && needsCheck && tx.HasBackupRunner(host):
-			due = append(due, submit(jobpb.Operation_OPERATION_OUTDATED, w, host))
+			due = append(due, submit(newJob(jobpb.Operation_OPERATION_OUTDATED, w, host)))
 			mayCheck = false
 		}
 	}
@@ -87,13 +90,16 @@ func isLate(tx *state.Tx, job *jobpb.Job, now time.Time) bool {
 	return now.Sub(job.GetCreatedAt().AsTime()) >= outdatedpb.WindowLength
 }
 
-func submit(operation jobpb.Operation, w *outdatedpb.Workspace, host string) commandpb.Kind {
-	spec := &jobpb.Spec{
+func newJob(operation jobpb.Operation, w *outdatedpb.Workspace, host string) *jobpb.Spec {
+	return &jobpb.Spec{
 		Operation:   operation,
 		Project:     w.GetProject(),
 		Workspace:   w.GetWorkspace(),
 		Target:      &jobpb.Target{Host: host},
 		PruneRetain: 2, // This is the default of "waypoint update".
 	}
+}
+
+func submit(spec *jobpb.Spec) commandpb.Kind {
 	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}
 }

@@ -54,6 +54,8 @@ func jobVerb(spec *jobpb.Spec) string {
 		return "Restore a copy of"
 	case files.GetRestore() != nil, spec.GetCheckpoint().GetRestore() != nil:
 		return "Restore"
+	case spec.RehearsesUpdate():
+		return "Rehearse the update of"
 	case spec.ServesFiles() && !files.Writes():
 		return "Read"
 	}

@@ -107,6 +107,7 @@ func (p *sourcePage) store(v *view, form url.Values) (*projectpb.Project, error)
 		request.Source, err = p.Repository.read(form, p.Project.GetSource())
 	}
 	if p.Project == nil {
+		request.GuardsUpdates = true
 		p.Name = strings.TrimSpace(form.Get("name"))
 		err = cmp.Or(checkNewName(v, p.Name), err)
 	} else {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
@@ -46,7 +47,7 @@ func (s *scan) checkJobs() {
 		if spec.TestsRestore() {
 			continue // The status of the backups has its result.
 		}
-		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT || spec.GetRehearsal() {
+		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT || spec.GetRehearsal() || spec.OnlyRehearses() {
 			continue // A check changes nothing, so it neither breaks an app nor mends one.
 		}
 		workspace := spec.GetProject() + "/" + spec.GetWorkspace()
@@ -96,7 +97,32 @@ func OfFailedJob(tx *state.Tx, job *jobpb.Job) *Problem {
 		p.Title = "Deployment of " + AppName(ref) + " failed"
 		p.Impact = Serving(tx, ref)
 	}
+	if job.IsWeeklyUpdate() {
+		describeHeldBack(p, job)
+	}
 	return p
+}
+
+// describeHeldBack words the problem of a weekly update whose rehearsal has failed.
+func describeHeldBack(p *Problem, job *jobpb.Job) {
+	var builds []string
+	var reason string
+	for _, stage := range job.GetStages() {
+		switch {
+		case stage.GetName() == jobpb.PullStage:
+			builds = append(builds, stage.GetMessage()+" for "+stage.GetApp())
+		case stage.GetName() == jobpb.RehearsalStage && stage.GetState() == jobpb.StageState_STAGE_STATE_FAILED:
+			reason = stage.GetMessage()
+		}
+	}
+	if reason == "" {
+		return
+	}
+	ref := p.Subject.GetApp()
+	p.Title = "Weekly update of " + AppName(ref) + " was held back"
+	p.Detail = "in a copy of the site: " + shorten.Line(reason, 2*maxError)
+	p.Impact = fmt.Sprintf(`Nothing was changed. Not installed: %s. "waypoint update -project=%s -workspace=%s" installs that without a rehearsal.`,
+		strings.Join(builds, ", "), ref.GetProject(), ref.GetWorkspace())
 }
 
 // Exists reports whether a project exists, and has the app if ref names one.

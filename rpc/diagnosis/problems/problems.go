@@ -121,6 +121,7 @@ func Find(in Input) *Report {
 	s.checkTargets()
 	s.checkHolds()
 	s.checkJobs()
+	s.checkImages()
 	s.checkRepositories()
 	s.checkBucket()
 	s.checkDatabases()

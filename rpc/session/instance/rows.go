@@ -50,6 +50,7 @@ func setChild(row *deploymentpb.Instance, child *entrypointpb.ChildState, before
 	row.RestartWanted = child.GetRestartWanted()
 	row.EndedNap = child.GetEndedNap()
 	row.Sleeps = child.GetSleeps()
+	row.Halted = child.GetHalted()
 }
 
 // updateRow changes the attachment's row, unless a newer stream has replaced the attachment. The
@@ -80,6 +81,7 @@ func (r *Registry) updateRow(a *attachment, change func(*deploymentpb.Instance))
 		LastExitCode:  row.GetLastExitCode(),
 		EndedNap:      row.GetEndedNap(),
 		Sleeps:        row.GetSleeps(),
+		Halted:        row.GetHalted(),
 	}
 	cmd := &commandpb.Command{Kind: &commandpb.Command_InstanceUpdate{InstanceUpdate: update}}
 	r.recorder.Add(row.GetId(), cmd, func(err error) { r.recorded(row, err) })

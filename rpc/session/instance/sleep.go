@@ -45,6 +45,10 @@ func (g *group) refreshSleep(tx *state.Tx) time.Duration {
 			return sleepRecheck
 		}
 		order.Asleep = d.IsAsleep()
+		if u := tx.Update(g.app.GetProject(), g.app.GetWorkspace()); slices.Contains(u.GetHalted(), g.id) {
+			nap := max(u.GetStartedAt().AsTime().UnixNano(), order.GetNap()+1)
+			order = &entrypointpb.Sleep{Nap: nap, Asleep: true, ForUpdate: true}
+		}
 	}
 	if !proto.Equal(order, g.sleep) {
 		g.sleep = order
@@ -52,7 +56,7 @@ func (g *group) refreshSleep(tx *state.Tx) time.Duration {
 			a.sendSleep(order)
 		}
 	}
-	if d.IsAsleep() {
+	if d.IsAsleep() || order.GetAsleep() {
 		return sleepRecheck
 	}
 	return state.NoTimeout

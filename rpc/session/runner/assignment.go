@@ -117,6 +117,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Preview:          tx.Preview(name, workspace),
 		Previews:         project.GetPreviews(),
 		Fork:             tx.Fork(name, workspace),
+		GuardsUpdates:    project.GetGuardsUpdates(),
 	}
 	known.WorkspaceGeneration = state.WorkspaceGeneration(project, workspace)
 	known.ForeignVolumes = state.ForeignVolumes(tx, name, workspace)

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"waypoint/errs"
@@ -17,13 +18,20 @@ func (b *PullBody) Check(req *plugin.CheckRequest) error {
 	if policy == plugin.PullNever {
 		return errs.New(errs.Invalid, `use "docker-pull" needs a registry: for pull_policy "never", use "docker-ref"`)
 	}
-	return cmp.Or(policy.Check(), checkLogin(b.EncodedAuth))
+	return cmp.Or(policy.Check(), checkFollow(b.Follow), checkLogin(b.EncodedAuth))
 }
 
 // Check implements plugin.Checker.
 func (b *RefBody) Check(req *plugin.CheckRequest) error {
 	name := join(knownImage(b.Image, req), b.Tag, "")
-	return cmp.Or(CheckName("docker-ref", name), plugin.PullPolicy(b.PullPolicy).Check())
+	return cmp.Or(CheckName("docker-ref", name), plugin.PullPolicy(b.PullPolicy).Check(), checkFollow(b.Follow))
+}
+
+func checkFollow(follow string) error {
+	if slices.Contains([]string{"", "patch", "minor", "none"}, follow) {
+		return nil
+	}
+	return errs.New(errs.Invalid, `follow must be "patch", "minor" or "none", not %q`, follow)
 }
 
 // Check implements plugin.Checker.
@@ -63,6 +71,12 @@ func (b *PullBody) Pulls() (string, plugin.PullPolicy) {
 func (b *RefBody) Pulls() (string, plugin.PullPolicy) {
 	return movingTag(b.ImageName()), plugin.PullPolicy(b.PullPolicy)
 }
+
+// Follows implements plugin.Puller.
+func (b *PullBody) Follows() string { return b.Follow }
+
+// Follows implements plugin.Puller.
+func (b *RefBody) Follows() string { return b.Follow }
 
 // movingTag returns an image's name as its artifact has it, or "" if it has a digest.
 func movingTag(image string) string {

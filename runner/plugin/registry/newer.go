@@ -45,13 +45,26 @@ const (
 // the image's tag. It leaves out tags whose images are much older. The known tags have passed that test before. With an
 // error, it returns the versions that it has found nonetheless. For a tag without a number it asks nothing.
 func (l *Lookup) NewerVersions(ctx context.Context, q Query, known ...string) ([]string, error) {
+	ref, current, tags, listErr := l.listVersions(ctx, q)
+	if ref == nil {
+		return nil, listErr
+	}
+	search := l.search(ctx, q, ref, current)
+	search.known = known
+	newer, err := search.among(tags)
+	return newer, cmp.Or(listErr, err)
+}
+
+// listVersions returns the tags with a version in an image's repository. The reference is nil if the image's own tag has
+// none. With an error, the list may lack tags.
+func (l *Lookup) listVersions(ctx context.Context, q Query) (_ name.Reference, current version, tags []string, _ error) {
 	ref, err := parse("docker-pull", q.Image)
 	if err != nil {
-		return nil, err
+		return nil, version{}, nil, err
 	}
 	current, ok := parseVersion(ref.Identifier())
 	if !ok {
-		return nil, nil
+		return nil, version{}, nil, nil
 	}
 	key := question{what: "list the versions of", subject: ref.Context().Name(), timeout: listTimeout}
 	var list tagList
@@ -59,11 +72,13 @@ func (l *Lookup) NewerVersions(ctx context.Context, q Query, known ...string) ([
 		key.subject = ref.Name()
 		list.skipTo = current.tag
 	}
-	tags, listErr := l.ask(ctx, q, key, ref, list.read)
-	search := versionSearch{current: current, known: known}
-	search.created = func(tag string) (time.Time, error) { return l.created(ctx, q, ref.Context().Tag(tag)) }
-	newer, err := search.among(tags)
-	return newer, cmp.Or(listErr, err)
+	tags, err = l.ask(ctx, q, key, ref, list.read)
+	return ref, current, tags, err
+}
+
+func (l *Lookup) search(ctx context.Context, q Query, ref name.Reference, current version) *versionSearch {
+	created := func(tag string) (time.Time, error) { return l.created(ctx, q, ref.Context().Tag(tag)) }
+	return &versionSearch{current: current, created: created}
 }
 
 // tagList reads the tags of a repository that have a version.

@@ -42,6 +42,8 @@ type PullBody struct {
 	Digest string `hcl:"digest,optional"`
 	// PullPolicy is as in `docker-ref`, but cannot be `"never"`. By default, each build asks the registry.
 	PullPolicy string `hcl:"pull_policy,optional"`
+	// Follow is as in `docker-ref`. The default is the setting of the update.
+	Follow string `hcl:"follow,optional"`
 	// Insecure allows plain HTTP and any certificate for the registry. A registry with HTTP at a private IPv4 address
 	// works without this attribute. The default is false.
 	Insecure bool `hcl:"insecure,optional"`
@@ -65,6 +67,9 @@ type RefBody struct {
 	// period such as `"every_12h"`. With `"missing"`, a workspace keeps the build that it serves. By default, the tag is
 	// always pulled, and a user at a terminal confirms a new build.
 	PullPolicy string `hcl:"pull_policy,optional"`
+	// Follow says which [newer tags](../guides/updates.md#follow-new-versions) an update takes: `"patch"`, `"minor"` or
+	// `"none"`. The default is the setting of the update.
+	Follow string `hcl:"follow,optional"`
 }
 
 // NewBody implements plugin.Configurable.

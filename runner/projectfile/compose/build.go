@@ -11,6 +11,9 @@ import (
 	"waypoint/internal/logins"
 )
 
+// followKey is a setting in the extension of a service, and an attribute of its builder.
+const followKey = "follow"
+
 // builder returns the service whose build makes the image that s runs, which may be s itself. It returns nil if the
 // image is not built in this project.
 func (s *service) builder() *service {
@@ -36,8 +39,15 @@ func (s *service) writeBuild(w *writer) {
 		w.block(`use "docker-ref"`, func() {
 			w.set("image", s.vars.expression(s.config.Image))
 			w.text("pull_policy", s.pullPolicy())
+			if follow := s.setting(followKey); follow != nil {
+				w.at = s.at(extension, followKey)
+				w.set(followKey, s.scalar(follow))
+			}
 		})
 		return
+	}
+	if s.setting(followKey) != nil {
+		s.warn("follow has no effect, because the project builds this image", extension, followKey)
 	}
 	builds := []string{"", types.PullPolicyBuild, types.PullPolicyNever}
 	if s.config.Image != "" && !slices.Contains(builds, s.vars.value(s.config.PullPolicy)) {
@@ -58,7 +68,7 @@ func (s *service) pullPolicy() string {
 	case types.PullPolicyRefresh:
 		return types.PullPolicyAlways // Docker Compose gives it a period of 0, whatever pull_refresh_after says.
 	case "":
-		if s.options.KeepsBuilds && s.hasData() {
+		if s.options.GuardsUpdates && (s.hasData() || s.isReadyMadeSite()) {
 			return types.PullPolicyMissing
 		}
 	}
@@ -69,6 +79,19 @@ func (s *service) pullPolicy() string {
 func (s *service) hasData() bool {
 	isForData := func(m mount) bool { return keepsData(m.config) && !strings.HasSuffix(m.config.Source, ".sock") }
 	return slices.ContainsFunc(s.mounts(), isForData) || (s.isDatabase() && !s.isImage(caches))
+}
+
+// hasAnyData reports whether any service has data.
+func (t *translator) hasAnyData() bool {
+	return slices.ContainsFunc(t.project.ServiceNames(), func(name string) bool {
+		return (&service{translator: t, config: t.serviceConfig(name)}).hasData()
+	})
+}
+
+// isReadyMadeSite reports whether the project has data, and builds no image.
+func (t *translator) isReadyMadeSite() bool {
+	isBuilt := func(name string) bool { return t.serviceConfig(name).Build != nil }
+	return !slices.ContainsFunc(t.project.ServiceNames(), isBuilt) && t.hasAnyData()
 }
 
 // buildPaths returns the context and the Dockerfile of the service's build, as the project file has them.
@@ -141,6 +164,7 @@ func (s *service) writeDockerBuild(w *writer) {
 	w.text("platform", cmp.Or(s.config.Platform, strings.Join(build.Platforms, ",")))
 	w.text("network", build.Network)
 	w.flag("no_cache", build.NoCache)
+	w.flag("pull", build.Pull)
 	w.set("cache_from", list(build.CacheFrom, quote))
 	w.set("cache_to", list(build.CacheTo, quote))
 	w.set("extra_hosts", list(slices.Sorted(slices.Values(build.ExtraHosts.AsList(":"))), quote))

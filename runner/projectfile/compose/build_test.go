@@ -2,6 +2,7 @@ package compose_test
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"waypoint/runner/projectfile"
@@ -24,7 +25,7 @@ func TestPullPolicies(t *testing.T) {
 	} {
 		dir := folder(t, files{"compose.yaml": "services: { app: { " + service + " } }"})
 		for isInit, want := range map[bool]string{false: want.up, true: want.init} {
-			draft, err := projectfile.FromCompose(dir, compose.Options{KeepsBuilds: isInit})
+			draft, err := projectfile.FromCompose(dir, compose.Options{GuardsUpdates: isInit})
 			must.NoError(t, err)
 			got := ""
 			if match := regexp.MustCompile(`pull_policy += "(.*)"`).FindSubmatch(draft.Text); match != nil {
@@ -33,6 +34,23 @@ func TestPullPolicies(t *testing.T) {
 			if got != want {
 				t.Errorf("%s, for init: %t: the policy is %q, want %q", service, isInit, got, want)
 			}
+		}
+	}
+}
+
+func TestANewProjectWithDataIsAtomicOrIsOfferedThat(t *testing.T) {
+	for text, want := range map[string]string{
+		"services: { app: { image: web }, db: { image: mariadb } }":               `atomic = "auto"`,
+		"services: { app: { build: . }, db: { image: mariadb } }":                 `# atomic = "auto"`,
+		"services: { app: { image: web } }":                                       "",
+		"{ services: { db: { image: mariadb } }, x-waypoint: { atomic: false } }": "atomic = false",
+	} {
+		dir := folder(t, files{"compose.yaml": text, "Dockerfile": "FROM web"})
+		draft, err := projectfile.FromCompose(dir, compose.Options{GuardsUpdates: true})
+		must.NoError(t, err)
+		line := regexp.MustCompile(`(?m)^(# )?atomic .*$`).Find(draft.Text)
+		if got := strings.Join(strings.Fields(string(line)), " "); got != want {
+			t.Errorf("%s gets %q, want %q", text, got, want)
 		}
 	}
 }

@@ -37,8 +37,9 @@ type Options struct {
 	// IsTemplate says that nothing has been deployed from the files, so that a template's values count even where the
 	// Compose file has defaults.
 	IsTemplate bool
-	// KeepsBuilds gives the services with data the pull policy "missing", unless they have one.
-	KeepsBuilds bool
+	// GuardsUpdates gives the services with data the pull policy "missing", unless they have one. If a project with data
+	// builds nothing, all its services get that policy, and its deployments are atomic where they can be.
+	GuardsUpdates bool
 	// ToVolumes are the directories of HostData.Bound that become volumes.
 	ToVolumes []string
 	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.

@@ -20,14 +20,14 @@ const (
 		"network_mode dns dns_search dns_opt group_add privileged devices gpus runtime pid ipc " +
 		"deploy.placement deploy.resources.reservations.devices deploy.resources.reservations.memory " +
 		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
-		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets " +
+		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets build.pull " +
 		"deploy.replicas deploy.resources deploy.restart_policy " +
 		"deploy.resources.limits deploy.resources.reservations " +
 		"deploy.restart_policy.condition deploy.restart_policy.max_attempts"
 	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open " +
 		"domainname userns_mode pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
 		"memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
-		"build.labels build.tags build.pull build.provenance build.sbom build.no_cache_filter " +
+		"build.labels build.tags build.provenance build.sbom build.no_cache_filter " +
 		"build.shm_size build.ulimits build.isolation " +
 		"deploy.labels deploy.update_config deploy.rollback_config deploy.endpoint_mode " +
 		"deploy.resources.reservations.cpus " +

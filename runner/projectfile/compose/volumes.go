@@ -61,12 +61,20 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 	})
 }
 
-// writeAtomic writes the attribute of that name from the extension of the top level.
+// writeAtomic writes the attribute of that name from the extension of the top level, or else its default for a new project.
 func writeAtomic(t *translator, w *writer) {
 	top, _ := t.project.Extensions[extension].(map[string]any)
-	if value, found := top["atomic"]; found {
+	switch value, found := top["atomic"]; {
+	case found:
 		w.at = t.files.find(extension, "atomic")
 		w.set("atomic", t.scalar(value))
+	case !t.options.GuardsUpdates || !t.hasAnyData():
+	case t.isReadyMadeSite():
+		w.line("# Visitors wait during \"waypoint up\", so that a failure can return all versions and data.")
+		w.set("atomic", quote("auto"))
+	default:
+		w.line("# With this, visitors wait during \"waypoint up\", so that a failure can return all versions and data.")
+		w.line("# atomic = \"auto\"")
 	}
 }
 

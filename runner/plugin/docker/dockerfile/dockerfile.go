@@ -78,6 +78,8 @@ type Body struct {
 	CacheTo []string `hcl:"cache_to,optional"`
 	// NoCache runs all steps of the Dockerfile again, without any cache. The default is false.
 	NoCache bool `hcl:"no_cache,optional"`
+	// Pull takes the newest builds of the images after FROM, also if the engine has older ones. The default is false.
+	Pull bool `hcl:"pull,optional"`
 	// BuildKit has no effect, because BuildKit is always used.
 	BuildKit bool  `hcl:"buildkit,optional"`
 	Auth     *Auth `hcl:"auth,block"`
@@ -105,7 +107,10 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	repository := image.Repository(req.App)
 	tag := ids.New()
 	name := repository + ":" + tag
-	if err := body.Run(ctx, req, e, name); err != nil {
+	var finder baseFinder
+	watched := *req
+	watched.Output = io.MultiWriter(req.Output, &finder)
+	if err := body.Run(ctx, &watched, e, name); err != nil {
 		return nil, err
 	}
 	built, err := e.ImageInspect(ctx, name)
@@ -118,6 +123,7 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 		HostBound:   true,
 		Image:       &plugin.Image{Name: name, Digest: built.ID},
 		Values:      map[string]string{"image": repository, "tag": tag},
+		Bases:       finder.bases(ctx, e.Images),
 	}, nil
 }
 
@@ -226,6 +232,9 @@ func (b *Body) arguments() (args []string, env map[string]string) {
 	addIfSet("--network=", b.Network)
 	if b.NoCache {
 		args = append(args, "--no-cache")
+	}
+	if b.Pull {
+		args = append(args, "--pull")
 	}
 	for _, agent := range b.SSH {
 		args = append(args, "--ssh="+agent)

@@ -1,4 +1,3 @@
-// Package rehearsal reports the result of a rehearsal. It must not know the jobs that make the fork.
 package rehearsal
 
 import (
@@ -8,9 +7,9 @@ import (
 	"time"
 
 	"waypoint/api/jobpb"
-	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/internal/shorten"
 	"waypoint/runner/datacheck"
 	"waypoint/runner/probe"
 )
@@ -56,9 +55,8 @@ func deployTime(job *jobpb.Job) (total time.Duration) {
 	return total
 }
 
-// Write prints the report for people.
+// Write prints the report for people. It has texts from apps.
 func (r *Report) Write(w io.Writer) error {
-	w = output.Escaping(w)
 	same := 0
 	for _, p := range r.Paths {
 		switch {
@@ -95,8 +93,46 @@ func (r *Report) Err() error {
 		p := r.Paths[worse]
 		return errs.New(errs.Conflict, "the rehearsal has failed: %s now %s", p.URL, p.Change())
 	case len(r.Paths) > 0 && !slices.ContainsFunc(r.Paths, hasWorked):
-		return errs.New(errs.Conflict, "the rehearsal proves nothing, because no path works in the offline fork: "+
-			`for a copy that is online, use "waypoint workspace fork"`)
+		return errs.New(errs.Conflict, "%w, because no path works in the offline fork: "+
+			`for a copy that is online, use "waypoint workspace fork"`, ErrProvesNothing)
 	}
 	return nil
+}
+
+// Summary says in a few words what a rehearsal that has passed has compared.
+func (r *Report) Summary() string {
+	text := "compared " + amount.Count(len(r.Paths), "path")
+	if r.Data != "" {
+		text += "; " + r.Data
+	}
+	return text
+}
+
+// The limits of a job's record, in bytes.
+const maxURL, maxData = 1000, 4000
+
+// Record returns the report as a job stores it.
+func (r *Report) Record() *jobpb.Rehearsal {
+	record := &jobpb.Rehearsal{Seconds: r.Seconds, Gap: r.Gap, Data: shorten.Line(r.Data, maxData)}
+	for _, p := range r.Paths {
+		record.Paths = append(record.Paths, &jobpb.Rehearsal_Path{
+			App: p.App, Url: shorten.Line(p.URL, maxURL), Port: p.Port, Worse: p.Worse,
+			Production: int32(p.Production), Before: int32(p.Before), After: int32(p.After),
+			EndBefore: shorten.Line(p.EndBefore, maxURL), EndAfter: shorten.Line(p.EndAfter, maxURL),
+		})
+	}
+	return record
+}
+
+// FromRecord is the inverse of Record, as far as the report's JSON goes.
+func FromRecord(record *jobpb.Rehearsal) *Report {
+	r := &Report{Seconds: record.GetSeconds(), Paths: []probe.Path{}, Gap: record.GetGap(), Data: record.GetData()}
+	for _, p := range record.GetPaths() {
+		r.Paths = append(r.Paths, probe.Path{
+			App: p.GetApp(), URL: p.GetUrl(), Port: p.GetPort(), Worse: p.GetWorse(),
+			Production: int(p.GetProduction()), Before: int(p.GetBefore()), After: int(p.GetAfter()),
+			EndBefore: p.GetEndBefore(), EndAfter: p.GetEndAfter(),
+		})
+	}
+	return r
 }
