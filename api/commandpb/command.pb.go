@@ -286,6 +286,7 @@ type Command struct {
 	//	*Command_JournalBase
 	//	*Command_JournalReport
 	//	*Command_JournalOutline
+	//	*Command_ConsoleLease
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
 	//	*Command_MachineReport
@@ -1435,6 +1436,15 @@ func (x *Command) GetJournalOutline() *JournalOutline {
 	return nil
 }
 
+func (x *Command) GetConsoleLease() *ConsoleLease {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ConsoleLease); ok {
+			return x.ConsoleLease
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineRegister() *MachineRegister {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineRegister); ok {
@@ -2204,6 +2214,10 @@ type Command_JournalOutline struct {
 	JournalOutline *JournalOutline `protobuf:"bytes,1000,opt,name=journal_outline,json=journalOutline,proto3,oneof"` // 8
 }
 
+type Command_ConsoleLease struct {
+	ConsoleLease *ConsoleLease `protobuf:"bytes,1020,opt,name=console_lease,json=consoleLease,proto3,oneof"` // 8
+}
+
 type Command_MachineRegister struct {
 	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
 }
@@ -2569,6 +2583,8 @@ func (*Command_JournalBase) isCommand_Kind() {}
 func (*Command_JournalReport) isCommand_Kind() {}
 
 func (*Command_JournalOutline) isCommand_Kind() {}
+
+func (*Command_ConsoleLease) isCommand_Kind() {}
 
 func (*Command_MachineRegister) isCommand_Kind() {}
 
@@ -7738,6 +7754,67 @@ func (x *DeploymentRestart) GetId() string {
 	return ""
 }
 
+// ConsoleLease begins, renews or ends the lease of a session: see waypoint.deployment.Console.
+type ConsoleLease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // of the deployment
+	SessionId     string                 `protobuf:"bytes,2,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsoleLease) Reset() {
+	*x = ConsoleLease{}
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsoleLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsoleLease) ProtoMessage() {}
+
+func (x *ConsoleLease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsoleLease.ProtoReflect.Descriptor instead.
+func (*ConsoleLease) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+}
+
+func (x *ConsoleLease) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ConsoleLease) GetSessionId() string {
+	if x != nil {
+		return x.SessionId
+	}
+	return ""
+}
+
+func (x *ConsoleLease) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
 // DeploymentScale records how many instances the platform has been told to run.
 type DeploymentScale struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7750,7 +7827,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7762,7 +7839,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7775,7 +7852,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -7808,7 +7885,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7820,7 +7897,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7833,7 +7910,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -7856,7 +7933,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7868,7 +7945,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7881,7 +7958,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7930,7 +8007,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7942,7 +8019,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7955,7 +8032,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7992,7 +8069,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8004,7 +8081,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8017,7 +8094,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -8157,7 +8234,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8169,7 +8246,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8182,7 +8259,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -8202,7 +8279,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8214,7 +8291,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8227,7 +8304,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -8249,7 +8326,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8261,7 +8338,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8274,7 +8351,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -8304,7 +8381,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8316,7 +8393,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8329,7 +8406,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -8360,7 +8437,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8372,7 +8449,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8385,7 +8462,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -8425,7 +8502,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8437,7 +8514,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8450,7 +8527,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -8473,7 +8550,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8485,7 +8562,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8498,7 +8575,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -8548,7 +8625,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8560,7 +8637,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8573,7 +8650,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -8601,7 +8678,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8613,7 +8690,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8626,7 +8703,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -8663,7 +8740,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8675,7 +8752,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8688,7 +8765,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobAssign) GetId() string {
@@ -8722,7 +8799,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8734,7 +8811,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8747,7 +8824,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -8781,7 +8858,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8793,7 +8870,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8806,7 +8883,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8883,7 +8960,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8895,7 +8972,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8908,7 +8985,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8939,7 +9016,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8951,7 +9028,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8964,7 +9041,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -9012,7 +9089,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9024,7 +9101,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9037,7 +9114,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -9093,7 +9170,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9105,7 +9182,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9118,7 +9195,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -9137,7 +9214,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9149,7 +9226,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9162,7 +9239,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -9184,7 +9261,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9196,7 +9273,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9209,7 +9286,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -9243,7 +9320,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9255,7 +9332,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9268,7 +9345,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -9291,7 +9368,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9303,7 +9380,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9316,7 +9393,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -9357,7 +9434,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9369,7 +9446,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9382,7 +9459,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -9412,7 +9489,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9424,7 +9501,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9437,7 +9514,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -9479,7 +9556,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9491,7 +9568,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9504,7 +9581,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -9531,7 +9608,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9543,7 +9620,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9556,7 +9633,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -9577,7 +9654,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9589,7 +9666,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9602,7 +9679,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -9629,7 +9706,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9641,7 +9718,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9654,7 +9731,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -9686,7 +9763,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9698,7 +9775,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9711,7 +9788,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -9768,7 +9845,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9780,7 +9857,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9793,7 +9870,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -9828,7 +9905,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9840,7 +9917,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9853,7 +9930,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -9882,7 +9959,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9894,7 +9971,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9907,7 +9984,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9947,7 +10024,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9959,7 +10036,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9972,7 +10049,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -10026,7 +10103,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10038,7 +10115,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10051,7 +10128,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -10070,7 +10147,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10082,7 +10159,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10095,7 +10172,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -10114,7 +10191,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10126,7 +10203,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10139,7 +10216,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -10159,7 +10236,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10171,7 +10248,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10184,7 +10261,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -10204,7 +10281,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10216,7 +10293,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10229,7 +10306,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -10248,7 +10325,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10260,7 +10337,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10273,7 +10350,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -10294,7 +10371,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10306,7 +10383,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10319,7 +10396,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -10347,7 +10424,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10359,7 +10436,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10372,7 +10449,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -10403,7 +10480,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10415,7 +10492,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10428,7 +10505,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -10473,7 +10550,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10485,7 +10562,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10498,7 +10575,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -10547,7 +10624,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +10636,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +10649,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -10605,7 +10682,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10617,7 +10694,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10630,7 +10707,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *PostReport) GetProject() string {
@@ -10692,7 +10769,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10704,7 +10781,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10717,7 +10794,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -10738,7 +10815,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10750,7 +10827,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10763,7 +10840,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -10790,7 +10867,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10802,7 +10879,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10815,7 +10892,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -10835,7 +10912,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10847,7 +10924,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10860,7 +10937,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -10884,7 +10961,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10896,7 +10973,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10909,7 +10986,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10962,7 +11039,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10974,7 +11051,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10987,7 +11064,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -11047,7 +11124,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11059,7 +11136,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11072,7 +11149,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -11127,7 +11204,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11139,7 +11216,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11152,7 +11229,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -11172,7 +11249,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11184,7 +11261,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11197,7 +11274,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *TableRows) GetTable() string {
@@ -11224,7 +11301,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11236,7 +11313,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11249,7 +11326,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -11271,7 +11348,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11283,7 +11360,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11296,7 +11373,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -11323,7 +11400,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11335,7 +11412,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11348,7 +11425,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -11368,7 +11445,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11380,7 +11457,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11393,7 +11470,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -11415,7 +11492,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11427,7 +11504,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11440,7 +11517,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -11471,7 +11548,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11483,7 +11560,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11496,7 +11573,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -11537,7 +11614,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11549,7 +11626,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11562,7 +11639,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *MachineResume) GetName() string {
@@ -11586,7 +11663,7 @@ type PatchStart struct {
 
 func (x *PatchStart) Reset() {
 	*x = PatchStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11598,7 +11675,7 @@ func (x *PatchStart) String() string {
 func (*PatchStart) ProtoMessage() {}
 
 func (x *PatchStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11611,7 +11688,7 @@ func (x *PatchStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchStart.ProtoReflect.Descriptor instead.
 func (*PatchStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PatchStart) GetId() string {
@@ -11658,7 +11735,7 @@ type PatchCancel struct {
 
 func (x *PatchCancel) Reset() {
 	*x = PatchCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11670,7 +11747,7 @@ func (x *PatchCancel) String() string {
 func (*PatchCancel) ProtoMessage() {}
 
 func (x *PatchCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11683,7 +11760,7 @@ func (x *PatchCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchCancel.ProtoReflect.Descriptor instead.
 func (*PatchCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 // PatchAdvance is the leader's next step in a round. It changes the drain of the round's machine to fit the stage.
@@ -11697,7 +11774,7 @@ type PatchAdvance struct {
 
 func (x *PatchAdvance) Reset() {
 	*x = PatchAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11709,7 +11786,7 @@ func (x *PatchAdvance) String() string {
 func (*PatchAdvance) ProtoMessage() {}
 
 func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11722,7 +11799,7 @@ func (x *PatchAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchAdvance.ProtoReflect.Descriptor instead.
 func (*PatchAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PatchAdvance) GetRound() *machinepb.PatchRound {
@@ -11752,7 +11829,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11764,7 +11841,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11777,7 +11854,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -11841,7 +11918,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11853,7 +11930,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11866,7 +11943,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{155}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -11893,7 +11970,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11905,7 +11982,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11918,7 +11995,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{156}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -11938,7 +12015,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11950,7 +12027,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[157]
+	mi := &file_api_commandpb_command_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11963,7 +12040,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{157}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -11983,7 +12060,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11995,7 +12072,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[158]
+	mi := &file_api_commandpb_command_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12008,7 +12085,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{158}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -12028,7 +12105,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12040,7 +12117,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[159]
+	mi := &file_api_commandpb_command_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12053,7 +12130,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{159}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -12073,7 +12150,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12085,7 +12162,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[160]
+	mi := &file_api_commandpb_command_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12098,7 +12175,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{160}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -12120,7 +12197,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12132,7 +12209,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[161]
+	mi := &file_api_commandpb_command_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12145,7 +12222,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{161}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -12174,7 +12251,7 @@ type UpdateAdvance struct {
 
 func (x *UpdateAdvance) Reset() {
 	*x = UpdateAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12186,7 +12263,7 @@ func (x *UpdateAdvance) String() string {
 func (*UpdateAdvance) ProtoMessage() {}
 
 func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[162]
+	mi := &file_api_commandpb_command_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12199,7 +12276,7 @@ func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
 func (*UpdateAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{162}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
@@ -12237,7 +12314,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12249,7 +12326,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[163]
+	mi := &file_api_commandpb_command_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12262,7 +12339,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{163}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -12296,7 +12373,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12308,7 +12385,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[164]
+	mi := &file_api_commandpb_command_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12321,7 +12398,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{164}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -12341,7 +12418,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12353,7 +12430,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[165]
+	mi := &file_api_commandpb_command_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12366,7 +12443,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{165}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -12392,7 +12469,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12404,7 +12481,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[166]
+	mi := &file_api_commandpb_command_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12417,7 +12494,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{166}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -12459,7 +12536,7 @@ type BucketReport_Others struct {
 
 func (x *BucketReport_Others) Reset() {
 	*x = BucketReport_Others{}
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12471,7 +12548,7 @@ func (x *BucketReport_Others) String() string {
 func (*BucketReport_Others) ProtoMessage() {}
 
 func (x *BucketReport_Others) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[167]
+	mi := &file_api_commandpb_command_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12512,7 +12589,7 @@ type CheckpointsAudit_Finding struct {
 
 func (x *CheckpointsAudit_Finding) Reset() {
 	*x = CheckpointsAudit_Finding{}
-	mi := &file_api_commandpb_command_proto_msgTypes[168]
+	mi := &file_api_commandpb_command_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12524,7 +12601,7 @@ func (x *CheckpointsAudit_Finding) String() string {
 func (*CheckpointsAudit_Finding) ProtoMessage() {}
 
 func (x *CheckpointsAudit_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[168]
+	mi := &file_api_commandpb_command_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12564,7 +12641,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[170]
+	mi := &file_api_commandpb_command_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12576,7 +12653,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[170]
+	mi := &file_api_commandpb_command_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12589,7 +12666,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -12617,7 +12694,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[171]
+	mi := &file_api_commandpb_command_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12629,7 +12706,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[171]
+	mi := &file_api_commandpb_command_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12642,7 +12719,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -12673,7 +12750,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/notifypb/notify.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc0U\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x88V\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -12820,7 +12897,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x11checkpoints_audit\x18\x85\a \x01(\v2\".waypoint.command.CheckpointsAuditH\x00R\x10checkpointsAudit\x12C\n" +
 	"\fjournal_base\x18\x86\a \x01(\v2\x1d.waypoint.command.JournalBaseH\x00R\vjournalBase\x12I\n" +
 	"\x0ejournal_report\x18\x87\a \x01(\v2\x1f.waypoint.command.JournalReportH\x00R\rjournalReport\x12L\n" +
-	"\x0fjournal_outline\x18\xe8\a \x01(\v2 .waypoint.command.JournalOutlineH\x00R\x0ejournalOutline\x12O\n" +
+	"\x0fjournal_outline\x18\xe8\a \x01(\v2 .waypoint.command.JournalOutlineH\x00R\x0ejournalOutline\x12F\n" +
+	"\rconsole_lease\x18\xfc\a \x01(\v2\x1e.waypoint.command.ConsoleLeaseH\x00R\fconsoleLease\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
@@ -13223,7 +13301,12 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"#\n" +
 	"\x11DeploymentRestart\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"q\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"O\n" +
+	"\fConsoleLease\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"session_id\x18\x02 \x01(\tR\tsessionId\x12\x10\n" +
+	"\x03end\x18\x03 \x01(\bR\x03end\"q\n" +
 	"\x0fDeploymentScale\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1c\n" +
@@ -13585,7 +13668,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 174)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 175)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -13675,191 +13758,192 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*DeploymentFinish)(nil),                // 85: waypoint.command.DeploymentFinish
 	(*DeploymentDestroy)(nil),               // 86: waypoint.command.DeploymentDestroy
 	(*DeploymentRestart)(nil),               // 87: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 88: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 89: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 90: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 91: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 92: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 93: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 94: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 95: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 96: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 97: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 98: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 99: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 100: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 101: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 102: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 103: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 104: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 105: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 106: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 107: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 108: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 109: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 110: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 111: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 112: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 113: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 114: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 115: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 116: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 117: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 118: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 119: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 120: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 121: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 122: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 123: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 124: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 125: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 126: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 127: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 128: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 129: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 130: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 131: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 132: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 133: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 134: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 135: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 136: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 137: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 138: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 139: waypoint.command.LockExpire
-	(*Request)(nil),                         // 140: waypoint.command.Request
-	(*Meta)(nil),                            // 141: waypoint.command.Meta
-	(*Counters)(nil),                        // 142: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 143: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 144: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 145: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 146: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 147: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 148: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 149: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 150: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 151: waypoint.command.MachineResume
-	(*PatchStart)(nil),                      // 152: waypoint.command.PatchStart
-	(*PatchCancel)(nil),                     // 153: waypoint.command.PatchCancel
-	(*PatchAdvance)(nil),                    // 154: waypoint.command.PatchAdvance
-	(*MachineProgress)(nil),                 // 155: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 156: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 157: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 158: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 159: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 160: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 161: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 162: waypoint.command.CopiesRestore
-	(*UpdateAdvance)(nil),                   // 163: waypoint.command.UpdateAdvance
-	(*CheckpointRecord)(nil),                // 164: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 165: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 166: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 167: waypoint.command.CopiesAdvance
-	(*BucketReport_Others)(nil),             // 168: waypoint.command.BucketReport.Others
-	(*CheckpointsAudit_Finding)(nil),        // 169: waypoint.command.CheckpointsAudit.Finding
-	nil,                                     // 170: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 171: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 172: waypoint.command.RestartGrant.Instance
-	nil,                                     // 173: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 174: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 175: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 176: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 177: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 178: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 179: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 180: waypoint.outdated.ConfigureRequest
-	(*bucketpb.Settings)(nil),               // 181: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 182: waypoint.bucket.Schedule
-	(*bucketpb.Audit)(nil),                  // 183: waypoint.bucket.Audit
-	(*journalpb.Base)(nil),                  // 184: waypoint.journal.Base
-	(*journalpb.Trouble)(nil),               // 185: waypoint.journal.Trouble
-	(*journalpb.Uploads)(nil),               // 186: waypoint.journal.Uploads
-	(*errpb.Error)(nil),                     // 187: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 188: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 189: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 190: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 191: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 192: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 193: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 194: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 195: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 196: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 197: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 198: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 199: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 200: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 201: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 202: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 203: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 204: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 205: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 206: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 207: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 208: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 209: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 210: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 211: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 212: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 213: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 214: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 215: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 216: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 217: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 218: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 219: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 220: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 221: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 222: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 223: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 224: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 225: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 226: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 227: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 228: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 229: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 230: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 231: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 232: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 233: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 234: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 235: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 236: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 237: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 238: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 239: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 240: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 241: waypoint.job.Stage
-	(jobpb.State)(0),                        // 242: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 243: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 244: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 245: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 246: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 247: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 248: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 249: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 250: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 251: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 252: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 253: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 254: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 255: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 256: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 257: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 258: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 259: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 260: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 261: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 262: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 263: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 264: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 265: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 266: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 267: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 268: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 269: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 270: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 271: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 272: waypoint.copies.Round
+	(*ConsoleLease)(nil),                    // 88: waypoint.command.ConsoleLease
+	(*DeploymentScale)(nil),                 // 89: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 90: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 91: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 92: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 93: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 94: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 95: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 96: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 97: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 98: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 99: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 100: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 101: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 102: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 103: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 104: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 105: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 106: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 107: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 108: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 109: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 110: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 111: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 112: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 113: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 114: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 115: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 116: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 117: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 118: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 119: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 120: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 121: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 122: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 123: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 124: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 125: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 126: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 127: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 128: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 129: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 130: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 131: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 132: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 133: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 134: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 135: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 136: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 137: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 138: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 139: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 140: waypoint.command.LockExpire
+	(*Request)(nil),                         // 141: waypoint.command.Request
+	(*Meta)(nil),                            // 142: waypoint.command.Meta
+	(*Counters)(nil),                        // 143: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 144: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 145: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 146: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 147: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 148: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 149: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 150: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 151: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 152: waypoint.command.MachineResume
+	(*PatchStart)(nil),                      // 153: waypoint.command.PatchStart
+	(*PatchCancel)(nil),                     // 154: waypoint.command.PatchCancel
+	(*PatchAdvance)(nil),                    // 155: waypoint.command.PatchAdvance
+	(*MachineProgress)(nil),                 // 156: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 157: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 158: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 159: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 160: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 161: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 162: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 163: waypoint.command.CopiesRestore
+	(*UpdateAdvance)(nil),                   // 164: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 165: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 166: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 167: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 168: waypoint.command.CopiesAdvance
+	(*BucketReport_Others)(nil),             // 169: waypoint.command.BucketReport.Others
+	(*CheckpointsAudit_Finding)(nil),        // 170: waypoint.command.CheckpointsAudit.Finding
+	nil,                                     // 171: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 172: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 173: waypoint.command.RestartGrant.Instance
+	nil,                                     // 174: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 175: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 176: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 177: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 178: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 179: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 180: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 181: waypoint.outdated.ConfigureRequest
+	(*bucketpb.Settings)(nil),               // 182: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 183: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 184: waypoint.bucket.Audit
+	(*journalpb.Base)(nil),                  // 185: waypoint.journal.Base
+	(*journalpb.Trouble)(nil),               // 186: waypoint.journal.Trouble
+	(*journalpb.Uploads)(nil),               // 187: waypoint.journal.Uploads
+	(*errpb.Error)(nil),                     // 188: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 189: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 190: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 191: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 192: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 193: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 194: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 195: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 196: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 197: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 198: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 199: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 200: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 201: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 202: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 203: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 204: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 205: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 206: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 207: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 208: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 209: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 210: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 211: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 212: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 213: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 214: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 215: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 216: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 217: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 218: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 219: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 220: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 221: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 222: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 223: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 224: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 225: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 226: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 227: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 228: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 229: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 230: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 231: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 232: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 233: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 234: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 235: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 236: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 237: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 238: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 239: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 240: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 241: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 242: waypoint.job.Stage
+	(jobpb.State)(0),                        // 243: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 244: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 245: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 246: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 247: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 248: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 249: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 250: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 251: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 252: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 253: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 254: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 255: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 256: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 257: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 258: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 259: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 260: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 261: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 262: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 263: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 264: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 265: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 266: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 267: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 268: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 269: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 270: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 271: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 272: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 273: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -13911,68 +13995,68 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	84,  // 46: waypoint.command.Command.deployment_reach:type_name -> waypoint.command.DeploymentReach
 	85,  // 47: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
 	86,  // 48: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	89,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	90,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	90,  // 49: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	91,  // 50: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
 	87,  // 51: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	88,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	93,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	94,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	91,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	92,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	95,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	96,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	97,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	98,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	99,  // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	100, // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	101, // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	102, // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	103, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	104, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	105, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	106, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	107, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	108, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	109, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	124, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	125, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	126, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	127, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	89,  // 52: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	94,  // 53: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	95,  // 54: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	92,  // 55: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	93,  // 56: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	96,  // 57: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	97,  // 58: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	98,  // 59: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	99,  // 60: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	100, // 61: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	101, // 62: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	102, // 63: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	103, // 64: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	104, // 65: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	105, // 66: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	106, // 67: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	107, // 68: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	108, // 69: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	109, // 70: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	110, // 71: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	125, // 72: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	126, // 73: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	127, // 74: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	128, // 75: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	24,  // 76: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	26,  // 77: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	29,  // 78: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
 	27,  // 79: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
 	28,  // 80: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	136, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	137, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	138, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	139, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	137, // 81: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	138, // 82: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	139, // 83: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	140, // 84: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	18,  // 85: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	19,  // 86: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	21,  // 87: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
 	22,  // 88: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
 	23,  // 89: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
 	20,  // 90: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	111, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	112, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	113, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	114, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	115, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	110, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	119, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	120, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	121, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	122, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	123, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	128, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	129, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	130, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	131, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	132, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	133, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	134, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	135, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	145, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	112, // 91: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	113, // 92: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	114, // 93: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	115, // 94: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	116, // 95: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	111, // 96: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	120, // 97: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	121, // 98: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	122, // 99: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	123, // 100: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	124, // 101: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	129, // 102: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	130, // 103: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	131, // 104: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	132, // 105: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	133, // 106: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	134, // 107: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	135, // 108: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	136, // 109: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	146, // 110: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
 	41,  // 111: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
 	42,  // 112: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
 	11,  // 113: waypoint.command.Command.bucket_report:type_name -> waypoint.command.BucketReport
@@ -13980,240 +14064,241 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	12,  // 115: waypoint.command.Command.journal_base:type_name -> waypoint.command.JournalBase
 	14,  // 116: waypoint.command.Command.journal_report:type_name -> waypoint.command.JournalReport
 	13,  // 117: waypoint.command.Command.journal_outline:type_name -> waypoint.command.JournalOutline
-	146, // 118: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	147, // 119: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	149, // 120: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	150, // 121: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	151, // 122: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	155, // 123: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	152, // 124: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
-	153, // 125: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
-	154, // 126: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
-	156, // 127: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	157, // 128: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	158, // 129: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	159, // 130: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	160, // 131: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	161, // 132: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	162, // 133: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	166, // 134: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	167, // 135: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	165, // 136: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	164, // 137: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	163, // 138: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
-	10,  // 139: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	59,  // 140: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 141: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 142: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 143: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 144: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	9,   // 145: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	7,   // 146: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
-	8,   // 147: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
-	148, // 148: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	116, // 149: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	117, // 150: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	175, // 151: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	176, // 152: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	177, // 153: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	178, // 154: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	179, // 155: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	180, // 156: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	181, // 157: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	182, // 158: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	183, // 159: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
-	168, // 160: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
-	184, // 161: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
-	185, // 162: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
-	186, // 163: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
-	169, // 164: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
-	187, // 165: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	17,  // 166: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	188, // 167: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	189, // 168: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	190, // 169: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	191, // 170: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	192, // 171: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	193, // 172: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	194, // 173: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	195, // 174: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	196, // 175: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	197, // 176: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	198, // 177: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	199, // 178: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	200, // 179: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	201, // 180: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	202, // 181: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	203, // 182: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	204, // 183: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	205, // 184: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	206, // 185: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	207, // 186: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	175, // 187: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	208, // 188: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	189, // 189: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	189, // 190: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	175, // 191: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	175, // 192: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	209, // 193: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	175, // 194: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	25,  // 195: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	210, // 196: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	211, // 197: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	212, // 198: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	213, // 199: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	214, // 200: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	215, // 201: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	35,  // 202: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	189, // 203: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	32,  // 204: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	32,  // 205: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	32,  // 206: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	32,  // 207: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	216, // 208: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 209: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	32,  // 210: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	38,  // 211: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	215, // 212: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	216, // 213: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	190, // 214: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	199, // 215: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	198, // 216: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	217, // 217: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	218, // 218: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	142, // 219: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	193, // 220: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	194, // 221: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	219, // 222: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	215, // 223: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	189, // 224: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	189, // 225: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	170, // 226: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	215, // 227: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	220, // 228: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	220, // 229: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	221, // 230: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	222, // 231: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	223, // 232: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	224, // 233: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	225, // 234: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	226, // 235: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	227, // 236: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	228, // 237: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	228, // 238: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	69,  // 239: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	229, // 240: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	217, // 241: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	192, // 242: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	175, // 243: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	230, // 244: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	217, // 245: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	223, // 246: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	231, // 247: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	76,  // 248: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	232, // 249: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	193, // 250: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	175, // 251: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	194, // 252: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	195, // 253: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	189, // 254: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	175, // 255: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
-	175, // 256: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	175, // 257: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	175, // 258: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	196, // 259: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	175, // 260: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	233, // 261: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	234, // 262: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	235, // 263: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	171, // 264: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	172, // 265: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	236, // 266: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	216, // 267: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	237, // 268: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	238, // 269: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	175, // 270: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	239, // 271: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	240, // 272: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	175, // 273: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	241, // 274: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	175, // 275: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	242, // 276: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	243, // 277: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	175, // 278: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	244, // 279: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	209, // 280: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	198, // 281: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	209, // 282: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	175, // 283: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	198, // 284: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	209, // 285: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	209, // 286: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	175, // 287: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	245, // 288: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	209, // 289: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	244, // 290: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	246, // 291: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	118, // 292: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	209, // 293: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	216, // 294: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	216, // 295: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	209, // 296: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	209, // 297: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	247, // 298: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	248, // 299: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	199, // 300: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	218, // 301: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	249, // 302: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	202, // 303: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	250, // 304: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	251, // 305: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	216, // 306: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	216, // 307: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	216, // 308: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	216, // 309: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	216, // 310: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	216, // 311: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	252, // 312: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	253, // 313: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	16,  // 314: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	216, // 315: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	209, // 316: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	216, // 317: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	216, // 318: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	144, // 319: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	254, // 320: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	204, // 321: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	189, // 322: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	255, // 323: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	256, // 324: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	173, // 325: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	257, // 326: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	216, // 327: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	206, // 328: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	258, // 329: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	259, // 330: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	260, // 331: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	261, // 332: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	262, // 333: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	263, // 334: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	264, // 335: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	265, // 336: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	175, // 337: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	266, // 338: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	175, // 339: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	267, // 340: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	174, // 341: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	268, // 342: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	269, // 343: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	270, // 344: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	271, // 345: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	272, // 346: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	347, // [347:347] is the sub-list for method output_type
-	347, // [347:347] is the sub-list for method input_type
-	347, // [347:347] is the sub-list for extension type_name
-	347, // [347:347] is the sub-list for extension extendee
-	0,   // [0:347] is the sub-list for field type_name
+	88,  // 118: waypoint.command.Command.console_lease:type_name -> waypoint.command.ConsoleLease
+	147, // 119: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	148, // 120: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	150, // 121: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	151, // 122: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	152, // 123: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	156, // 124: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	153, // 125: waypoint.command.Command.patch_start:type_name -> waypoint.command.PatchStart
+	154, // 126: waypoint.command.Command.patch_cancel:type_name -> waypoint.command.PatchCancel
+	155, // 127: waypoint.command.Command.patch_advance:type_name -> waypoint.command.PatchAdvance
+	157, // 128: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	158, // 129: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	159, // 130: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	160, // 131: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	161, // 132: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	162, // 133: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	163, // 134: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	167, // 135: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	168, // 136: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	166, // 137: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	165, // 138: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	164, // 139: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	10,  // 140: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	59,  // 141: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 142: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 143: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 144: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 145: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	9,   // 146: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	7,   // 147: waypoint.command.Command.images_report:type_name -> waypoint.command.ImagesReport
+	8,   // 148: waypoint.command.Command.images_configure:type_name -> waypoint.command.ImagesConfigure
+	149, // 149: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	117, // 150: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	118, // 151: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	176, // 152: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	177, // 153: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	178, // 154: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	179, // 155: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	180, // 156: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	181, // 157: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	182, // 158: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	183, // 159: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	184, // 160: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	169, // 161: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
+	185, // 162: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
+	186, // 163: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
+	187, // 164: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
+	170, // 165: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
+	188, // 166: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	17,  // 167: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	189, // 168: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	190, // 169: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	191, // 170: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	192, // 171: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	193, // 172: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	194, // 173: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	195, // 174: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	196, // 175: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	197, // 176: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	198, // 177: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	199, // 178: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	200, // 179: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	201, // 180: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	202, // 181: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	203, // 182: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	204, // 183: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	205, // 184: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	206, // 185: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	207, // 186: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	208, // 187: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	176, // 188: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	209, // 189: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	190, // 190: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	190, // 191: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	176, // 192: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	176, // 193: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	210, // 194: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	176, // 195: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	25,  // 196: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	211, // 197: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	212, // 198: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	213, // 199: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	214, // 200: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	215, // 201: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	216, // 202: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	35,  // 203: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	190, // 204: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	32,  // 205: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	32,  // 206: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	32,  // 207: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	32,  // 208: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	217, // 209: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 210: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	32,  // 211: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	38,  // 212: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	216, // 213: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	217, // 214: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	191, // 215: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	200, // 216: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	199, // 217: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	218, // 218: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	219, // 219: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	143, // 220: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	194, // 221: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	195, // 222: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	220, // 223: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	216, // 224: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	190, // 225: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	190, // 226: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	171, // 227: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	216, // 228: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	221, // 229: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	221, // 230: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	222, // 231: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	223, // 232: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	224, // 233: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	225, // 234: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	226, // 235: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	227, // 236: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	228, // 237: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	229, // 238: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	229, // 239: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	69,  // 240: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	230, // 241: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	218, // 242: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	193, // 243: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	176, // 244: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	231, // 245: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	218, // 246: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	224, // 247: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	232, // 248: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	76,  // 249: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	233, // 250: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	194, // 251: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	176, // 252: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	195, // 253: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	196, // 254: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	190, // 255: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	176, // 256: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
+	176, // 257: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	176, // 258: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	176, // 259: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	197, // 260: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	176, // 261: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	234, // 262: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	235, // 263: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	236, // 264: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	172, // 265: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	173, // 266: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	237, // 267: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	217, // 268: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	238, // 269: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	239, // 270: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	176, // 271: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	240, // 272: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	241, // 273: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	176, // 274: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	242, // 275: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	176, // 276: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	243, // 277: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	244, // 278: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	176, // 279: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	245, // 280: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	210, // 281: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	199, // 282: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	210, // 283: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	176, // 284: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	199, // 285: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	210, // 286: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	210, // 287: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	176, // 288: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	246, // 289: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	210, // 290: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	245, // 291: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	247, // 292: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	119, // 293: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	210, // 294: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	217, // 295: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	217, // 296: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	210, // 297: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	210, // 298: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	248, // 299: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	249, // 300: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	200, // 301: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	219, // 302: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	250, // 303: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	203, // 304: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	251, // 305: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	252, // 306: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	217, // 307: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	217, // 308: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	217, // 309: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	217, // 310: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	217, // 311: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	217, // 312: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	253, // 313: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	254, // 314: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	16,  // 315: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	217, // 316: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	210, // 317: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	217, // 318: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	217, // 319: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	145, // 320: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	255, // 321: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	205, // 322: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	190, // 323: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	256, // 324: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	257, // 325: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	174, // 326: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	258, // 327: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	217, // 328: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	207, // 329: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	259, // 330: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	260, // 331: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	261, // 332: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	262, // 333: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	263, // 334: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	264, // 335: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	265, // 336: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	266, // 337: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	176, // 338: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	267, // 339: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	176, // 340: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	268, // 341: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	175, // 342: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	269, // 343: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	270, // 344: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	271, // 345: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	272, // 346: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	273, // 347: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	348, // [348:348] is the sub-list for method output_type
+	348, // [348:348] is the sub-list for method input_type
+	348, // [348:348] is the sub-list for extension type_name
+	348, // [348:348] is the sub-list for extension extendee
+	0,   // [0:348] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -14339,6 +14424,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_JournalBase)(nil),
 		(*Command_JournalReport)(nil),
 		(*Command_JournalOutline)(nil),
+		(*Command_ConsoleLease)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
 		(*Command_MachineReport)(nil),
@@ -14380,14 +14466,14 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[122].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   174,
+			NumMessages:   175,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

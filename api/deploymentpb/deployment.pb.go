@@ -515,7 +515,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56, 0}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60, 0}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -1449,7 +1449,9 @@ type Deployment struct {
 	// way_back is set if the deployment's job has asked for one. Since node version 7.
 	WayBack *WayBack `protobuf:"bytes,910,opt,name=way_back,json=wayBack,proto3" json:"way_back,omitempty"`
 	// started_at is when the job has called StartDeployment, if it has. Since node version 8.
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// console is set if sessions have kept its instances from starting their command. Since node version 8.
+	Console       *Console `protobuf:"bytes,1020,opt,name=console,proto3" json:"console,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1757,6 +1759,143 @@ func (x *Deployment) GetStartedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Deployment) GetConsole() *Console {
+	if x != nil {
+		return x.Console
+	}
+	return nil
+}
+
+// Console keeps the instances of a deployment that crashes from starting their command, so that sessions can work in them.
+type Console struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	Leases        []*Console_Lease       `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"` // sorted by session
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Console) Reset() {
+	*x = Console{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Console) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Console) ProtoMessage() {}
+
+func (x *Console) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Console.ProtoReflect.Descriptor instead.
+func (*Console) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Console) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Console) GetLeases() []*Console_Lease {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+// EphemeralData is what looks like data among the files that a container has written outside of its volumes.
+type EphemeralData struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DeploymentId  string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"` // of the directory that has the files
+	Files         uint32                 `protobuf:"varint,3,opt,name=files,proto3" json:"files,omitempty"`
+	Example       string                 `protobuf:"bytes,4,opt,name=example,proto3" json:"example,omitempty"`                          // the path of one of them
+	BesideCode    bool                   `protobuf:"varint,5,opt,name=beside_code,json=besideCode,proto3" json:"beside_code,omitempty"` // a volume at path would hide files of the image
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EphemeralData) Reset() {
+	*x = EphemeralData{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EphemeralData) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EphemeralData) ProtoMessage() {}
+
+func (x *EphemeralData) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EphemeralData.ProtoReflect.Descriptor instead.
+func (*EphemeralData) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *EphemeralData) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
+}
+
+func (x *EphemeralData) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *EphemeralData) GetFiles() uint32 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *EphemeralData) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
+func (x *EphemeralData) GetBesideCode() bool {
+	if x != nil {
+		return x.BesideCode
+	}
+	return false
+}
+
 // WayBack lets a job return the volumes of a deployment that has failed, before the earlier version starts again.
 type WayBack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1773,7 +1912,7 @@ type WayBack struct {
 
 func (x *WayBack) Reset() {
 	*x = WayBack{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +1924,7 @@ func (x *WayBack) String() string {
 func (*WayBack) ProtoMessage() {}
 
 func (x *WayBack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +1937,7 @@ func (x *WayBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WayBack.ProtoReflect.Descriptor instead.
 func (*WayBack) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WayBack) GetSnapshots() map[string]string {
@@ -1841,7 +1980,7 @@ type SleepSpec struct {
 
 func (x *SleepSpec) Reset() {
 	*x = SleepSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1992,7 @@ func (x *SleepSpec) String() string {
 func (*SleepSpec) ProtoMessage() {}
 
 func (x *SleepSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +2005,7 @@ func (x *SleepSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SleepSpec.ProtoReflect.Descriptor instead.
 func (*SleepSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SleepSpec) GetIdle() *durationpb.Duration {
@@ -1905,7 +2044,7 @@ type Sleep struct {
 
 func (x *Sleep) Reset() {
 	*x = Sleep{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2056,7 @@ func (x *Sleep) String() string {
 func (*Sleep) ProtoMessage() {}
 
 func (x *Sleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2069,7 @@ func (x *Sleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
 func (*Sleep) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Sleep) GetState() SleepState {
@@ -1973,7 +2112,7 @@ type Backend struct {
 
 func (x *Backend) Reset() {
 	*x = Backend{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2124,7 @@ func (x *Backend) String() string {
 func (*Backend) ProtoMessage() {}
 
 func (x *Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2137,7 @@ func (x *Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backend.ProtoReflect.Descriptor instead.
 func (*Backend) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Backend) GetApp() string {
@@ -2038,7 +2177,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2189,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2202,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PortSpec) GetName() string {
@@ -2130,7 +2269,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2281,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2294,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -2216,7 +2355,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2367,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2380,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -2311,7 +2450,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2462,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2475,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Storage) GetShared() []string {
@@ -2416,7 +2555,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2567,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2580,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -2550,7 +2689,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2701,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2714,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Release) GetId() string {
@@ -2721,7 +2860,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2872,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2885,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Instance) GetId() string {
@@ -3005,7 +3144,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3156,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3169,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Home) GetNodeId() string {
@@ -3059,7 +3198,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3210,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3223,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -3120,7 +3259,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3271,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3284,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -3185,7 +3324,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3336,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3349,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -3232,7 +3371,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3383,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3396,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -3298,7 +3437,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3449,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3462,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -3351,7 +3490,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3502,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3515,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -3410,7 +3549,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3561,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3574,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -3462,7 +3601,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3613,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3626,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -3513,7 +3652,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3664,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3677,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -3560,7 +3699,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3711,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3724,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -3636,7 +3775,7 @@ type CreateDeploymentRequest struct {
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3787,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3800,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -3811,7 +3950,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3962,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3975,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -3891,7 +4030,7 @@ type StartDeploymentRequest struct {
 
 func (x *StartDeploymentRequest) Reset() {
 	*x = StartDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +4042,7 @@ func (x *StartDeploymentRequest) String() string {
 func (*StartDeploymentRequest) ProtoMessage() {}
 
 func (x *StartDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4055,7 @@ func (x *StartDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*StartDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StartDeploymentRequest) GetId() string {
@@ -3955,7 +4094,7 @@ type StartDeploymentResponse struct {
 
 func (x *StartDeploymentResponse) Reset() {
 	*x = StartDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4106,7 @@ func (x *StartDeploymentResponse) String() string {
 func (*StartDeploymentResponse) ProtoMessage() {}
 
 func (x *StartDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4119,7 @@ func (x *StartDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*StartDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 type FinishDeploymentRequest struct {
@@ -3995,7 +4134,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4146,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4159,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -4060,7 +4199,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4211,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4224,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -4107,7 +4246,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4119,7 +4258,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4132,7 +4271,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -4158,7 +4297,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4309,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4322,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -4202,7 +4341,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4353,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4366,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -4248,7 +4387,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4399,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4412,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -4312,7 +4451,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4463,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4476,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -4386,7 +4525,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4537,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4550,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -4447,7 +4586,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4598,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4611,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -4512,7 +4651,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4663,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4676,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -4561,7 +4700,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4573,7 +4712,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4586,7 +4725,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -4633,7 +4772,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4784,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4797,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -4679,7 +4818,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4691,7 +4830,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4704,7 +4843,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -4738,7 +4877,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4889,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4902,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -4794,7 +4933,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4945,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4958,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -4874,7 +5013,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4886,7 +5025,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4899,7 +5038,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4916,6 +5055,111 @@ func (x *ListInstancesResponse) GetNextPageToken() string {
 	return ""
 }
 
+type FindEphemeralDataRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	App   *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // an empty app matches all of the workspace
+	// seen is what the caller has found in its own engine, which may have no permanent runner.
+	Seen          []*EphemeralData `protobuf:"bytes,2,rep,name=seen,proto3" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindEphemeralDataRequest) Reset() {
+	*x = FindEphemeralDataRequest{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindEphemeralDataRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindEphemeralDataRequest) ProtoMessage() {}
+
+func (x *FindEphemeralDataRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindEphemeralDataRequest.ProtoReflect.Descriptor instead.
+func (*FindEphemeralDataRequest) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *FindEphemeralDataRequest) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *FindEphemeralDataRequest) GetSeen() []*EphemeralData {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+type FindEphemeralDataResponse struct {
+	state         protoimpl.MessageState               `protogen:"open.v1"`
+	Findings      []*FindEphemeralDataResponse_Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`      // in the deployments that serve
+	Incomplete    bool                                 `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"` // a machine has not looked at all of its containers in time
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindEphemeralDataResponse) Reset() {
+	*x = FindEphemeralDataResponse{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindEphemeralDataResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindEphemeralDataResponse) ProtoMessage() {}
+
+func (x *FindEphemeralDataResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindEphemeralDataResponse.ProtoReflect.Descriptor instead.
+func (*FindEphemeralDataResponse) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *FindEphemeralDataResponse) GetFindings() []*FindEphemeralDataResponse_Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *FindEphemeralDataResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`                                             // empty fields match all
@@ -4929,7 +5173,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5185,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5198,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -5020,7 +5264,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5276,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5289,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -5198,7 +5442,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5454,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5467,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -5303,7 +5547,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5559,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5572,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -5402,7 +5646,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5414,7 +5658,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5427,7 +5671,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Problem) GetKey() string {
@@ -5517,7 +5761,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5529,7 +5773,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5542,7 +5786,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Subject) GetKind() string {
@@ -5593,7 +5837,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +5849,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +5862,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Cause) GetKind() string {
@@ -5703,7 +5947,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5959,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5972,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Consequence) GetKind() string {
@@ -5778,7 +6022,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5790,7 +6034,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5803,7 +6047,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -5838,7 +6082,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5850,7 +6094,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5863,7 +6107,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -5893,7 +6137,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5905,7 +6149,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5918,7 +6162,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -5953,7 +6197,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5965,7 +6209,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[63]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5978,7 +6222,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{63}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -5997,7 +6241,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6253,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[64]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6266,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{64}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -6044,7 +6288,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6300,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[65]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6313,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{65}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -6102,7 +6346,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6114,7 +6358,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[66]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6127,7 +6371,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{66}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -6135,6 +6379,126 @@ func (x *ScaleResponse) GetDeployment() *Deployment {
 		return x.Deployment
 	}
 	return nil
+}
+
+type Console_Lease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SessionId     string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Console_Lease) Reset() {
+	*x = Console_Lease{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Console_Lease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Console_Lease) ProtoMessage() {}
+
+func (x *Console_Lease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Console_Lease.ProtoReflect.Descriptor instead.
+func (*Console_Lease) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *Console_Lease) GetSessionId() string {
+	if x != nil {
+		return x.SessionId
+	}
+	return ""
+}
+
+func (x *Console_Lease) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+type FindEphemeralDataResponse_Finding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"` // for display, as is the next
+	Remedy        string                 `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindEphemeralDataResponse_Finding) Reset() {
+	*x = FindEphemeralDataResponse_Finding{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindEphemeralDataResponse_Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindEphemeralDataResponse_Finding) ProtoMessage() {}
+
+func (x *FindEphemeralDataResponse_Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindEphemeralDataResponse_Finding.ProtoReflect.Descriptor instead.
+func (*FindEphemeralDataResponse_Finding) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55, 0}
+}
+
+func (x *FindEphemeralDataResponse_Finding) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *FindEphemeralDataResponse_Finding) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *FindEphemeralDataResponse_Finding) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *FindEphemeralDataResponse_Finding) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
 }
 
 var File_api_deploymentpb_deployment_proto protoreflect.FileDescriptor
@@ -6230,7 +6594,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xb2\r\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xeb\r\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -6279,7 +6643,22 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eearly_failures\x18\xa0\x06 \x01(\rR\rearlyFailures\x128\n" +
 	"\bway_back\x18\x8e\a \x01(\v2\x1c.waypoint.deployment.WayBackR\awayBack\x12:\n" +
 	"\n" +
-	"started_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\"\x84\x02\n" +
+	"started_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x127\n" +
+	"\aconsole\x18\xfc\a \x01(\v2\x1c.waypoint.deployment.ConsoleR\aconsole\"\xd1\x01\n" +
+	"\aConsole\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12:\n" +
+	"\x06leases\x18\x02 \x03(\v2\".waypoint.deployment.Console.LeaseR\x06leases\x1aX\n" +
+	"\x05Lease\x12\x1d\n" +
+	"\n" +
+	"session_id\x18\x01 \x01(\tR\tsessionId\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xa7\x01\n" +
+	"\rEphemeralData\x12#\n" +
+	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12\x19\n" +
+	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x12\x14\n" +
+	"\x05files\x18\x03 \x01(\rR\x05files\x12\x1f\n" +
+	"\aexample\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aexample\x12\x1f\n" +
+	"\vbeside_code\x18\x05 \x01(\bR\n" +
+	"besideCode\"\x84\x02\n" +
 	"\aWayBack\x12P\n" +
 	"\tsnapshots\x18\x01 \x03(\v2+.waypoint.deployment.WayBack.SnapshotsEntryB\x05\x80\xe1\x18\x80\x02R\tsnapshots\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
@@ -6570,7 +6949,20 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"proxies_of\x18\x06 \x01(\tR\tproxiesOf\"|\n" +
 	"\x15ListInstancesResponse\x12;\n" +
 	"\tinstances\x18\x01 \x03(\v2\x1d.waypoint.deployment.InstanceR\tinstances\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbc\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"}\n" +
+	"\x18FindEphemeralDataRequest\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12<\n" +
+	"\x04seen\x18\x02 \x03(\v2\".waypoint.deployment.EphemeralDataB\x04\x80\xe1\x18@R\x04seen\"\xf0\x01\n" +
+	"\x19FindEphemeralDataResponse\x12R\n" +
+	"\bfindings\x18\x01 \x03(\v26.waypoint.deployment.FindEphemeralDataResponse.FindingR\bfindings\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\bR\n" +
+	"incomplete\x1a_\n" +
+	"\aFinding\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xbc\x01\n" +
 	"\rStatusRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
@@ -6731,7 +7123,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\vPHASE_READY\x10\x02\x12\x11\n" +
 	"\rPHASE_UNREADY\x10\x03\x12\x14\n" +
 	"\x10PHASE_RESTARTING\x10\x04\x12\x10\n" +
-	"\fPHASE_ASLEEP\x10\x052\x82\x0e\n" +
+	"\fPHASE_ASLEEP\x10\x052\x86\x0f\n" +
 	"\x11DeploymentService\x12n\n" +
 	"\vCreateBuild\x12'.waypoint.deployment.CreateBuildRequest\x1a(.waypoint.deployment.CreateBuildResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12n\n" +
@@ -6767,7 +7159,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12v\n" +
 	"\rListInstances\x12).waypoint.deployment.ListInstancesRequest\x1a*.waypoint.deployment.ListInstancesResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
-	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12a\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12\x81\x01\n" +
+	"\x11FindEphemeralData\x12-.waypoint.deployment.FindEphemeralDataRequest\x1a..waypoint.deployment.FindEphemeralDataResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x06\x10\x02\x18\x01(\x01\x12a\n" +
 	"\x06Status\x12\".waypoint.deployment.StatusRequest\x1a#.waypoint.deployment.StatusResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x012\xd2\x01\n" +
@@ -6794,279 +7188,294 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
-	(Status)(0),                       // 0: waypoint.deployment.Status
-	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
-	(SleepState)(0),                   // 2: waypoint.deployment.SleepState
-	(Lifetime)(0),                     // 3: waypoint.deployment.Lifetime
-	(PortState)(0),                    // 4: waypoint.deployment.PortState
-	(Overlap)(0),                      // 5: waypoint.deployment.Overlap
-	(InstanceState)(0),                // 6: waypoint.deployment.InstanceState
-	(Phase)(0),                        // 7: waypoint.deployment.Phase
-	(Problem_Severity)(0),             // 8: waypoint.deployment.Problem.Severity
-	(*Fence)(nil),                     // 9: waypoint.deployment.Fence
-	(*Build)(nil),                     // 10: waypoint.deployment.Build
-	(*Source)(nil),                    // 11: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 12: waypoint.deployment.Artifact
-	(*Origin)(nil),                    // 13: waypoint.deployment.Origin
-	(*Base)(nil),                      // 14: waypoint.deployment.Base
-	(*Image)(nil),                     // 15: waypoint.deployment.Image
-	(*Service)(nil),                   // 16: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 17: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 18: waypoint.deployment.Deployment
-	(*WayBack)(nil),                   // 19: waypoint.deployment.WayBack
-	(*SleepSpec)(nil),                 // 20: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 21: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 22: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 23: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 24: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 25: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 26: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 27: waypoint.deployment.Volume
-	(*Release)(nil),                   // 28: waypoint.deployment.Release
-	(*Instance)(nil),                  // 29: waypoint.deployment.Instance
-	(*Home)(nil),                      // 30: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 31: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 32: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 33: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 34: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 35: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 36: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 37: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 38: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 39: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 40: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 41: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 42: waypoint.deployment.CreateDeploymentResponse
-	(*StartDeploymentRequest)(nil),    // 43: waypoint.deployment.StartDeploymentRequest
-	(*StartDeploymentResponse)(nil),   // 44: waypoint.deployment.StartDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 45: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 46: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 47: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 48: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 49: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 50: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 51: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 52: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 53: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 54: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 55: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 56: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 57: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 58: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 59: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 60: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 61: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 62: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 63: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 64: waypoint.deployment.StatusResponse
-	(*Problem)(nil),                   // 65: waypoint.deployment.Problem
-	(*Subject)(nil),                   // 66: waypoint.deployment.Subject
-	(*Cause)(nil),                     // 67: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 68: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 69: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 70: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 71: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 72: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 73: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 74: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 75: waypoint.deployment.ScaleResponse
-	nil,                               // 76: waypoint.deployment.WayBack.SnapshotsEntry
-	nil,                               // 77: waypoint.deployment.AppStatus.UrlPortsEntry
-	(*apppb.Ref)(nil),                 // 78: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 79: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 80: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 81: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 82: waypoint.version.Build
+	(Status)(0),                               // 0: waypoint.deployment.Status
+	(FileFormat)(0),                           // 1: waypoint.deployment.FileFormat
+	(SleepState)(0),                           // 2: waypoint.deployment.SleepState
+	(Lifetime)(0),                             // 3: waypoint.deployment.Lifetime
+	(PortState)(0),                            // 4: waypoint.deployment.PortState
+	(Overlap)(0),                              // 5: waypoint.deployment.Overlap
+	(InstanceState)(0),                        // 6: waypoint.deployment.InstanceState
+	(Phase)(0),                                // 7: waypoint.deployment.Phase
+	(Problem_Severity)(0),                     // 8: waypoint.deployment.Problem.Severity
+	(*Fence)(nil),                             // 9: waypoint.deployment.Fence
+	(*Build)(nil),                             // 10: waypoint.deployment.Build
+	(*Source)(nil),                            // 11: waypoint.deployment.Source
+	(*Artifact)(nil),                          // 12: waypoint.deployment.Artifact
+	(*Origin)(nil),                            // 13: waypoint.deployment.Origin
+	(*Base)(nil),                              // 14: waypoint.deployment.Base
+	(*Image)(nil),                             // 15: waypoint.deployment.Image
+	(*Service)(nil),                           // 16: waypoint.deployment.Service
+	(*HealthCheck)(nil),                       // 17: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                        // 18: waypoint.deployment.Deployment
+	(*Console)(nil),                           // 19: waypoint.deployment.Console
+	(*EphemeralData)(nil),                     // 20: waypoint.deployment.EphemeralData
+	(*WayBack)(nil),                           // 21: waypoint.deployment.WayBack
+	(*SleepSpec)(nil),                         // 22: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                             // 23: waypoint.deployment.Sleep
+	(*Backend)(nil),                           // 24: waypoint.deployment.Backend
+	(*PortSpec)(nil),                          // 25: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                        // 26: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),                      // 27: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                           // 28: waypoint.deployment.Storage
+	(*Volume)(nil),                            // 29: waypoint.deployment.Volume
+	(*Release)(nil),                           // 30: waypoint.deployment.Release
+	(*Instance)(nil),                          // 31: waypoint.deployment.Instance
+	(*Home)(nil),                              // 32: waypoint.deployment.Home
+	(*RestartGrant)(nil),                      // 33: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),                // 34: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),               // 35: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),                // 36: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),               // 37: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),                 // 38: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),                // 39: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),                // 40: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),               // 41: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                           // 42: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),           // 43: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),          // 44: waypoint.deployment.CreateDeploymentResponse
+	(*StartDeploymentRequest)(nil),            // 45: waypoint.deployment.StartDeploymentRequest
+	(*StartDeploymentResponse)(nil),           // 46: waypoint.deployment.StartDeploymentResponse
+	(*FinishDeploymentRequest)(nil),           // 47: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),          // 48: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),          // 49: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil),         // 50: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),              // 51: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),             // 52: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),            // 53: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),           // 54: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),              // 55: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),             // 56: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),              // 57: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),             // 58: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),               // 59: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),              // 60: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),              // 61: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),             // 62: waypoint.deployment.ListInstancesResponse
+	(*FindEphemeralDataRequest)(nil),          // 63: waypoint.deployment.FindEphemeralDataRequest
+	(*FindEphemeralDataResponse)(nil),         // 64: waypoint.deployment.FindEphemeralDataResponse
+	(*StatusRequest)(nil),                     // 65: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                         // 66: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                        // 67: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),                    // 68: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                           // 69: waypoint.deployment.Problem
+	(*Subject)(nil),                           // 70: waypoint.deployment.Subject
+	(*Cause)(nil),                             // 71: waypoint.deployment.Cause
+	(*Consequence)(nil),                       // 72: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),                      // 73: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),                      // 74: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),                     // 75: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),                    // 76: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),                   // 77: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),                      // 78: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),                     // 79: waypoint.deployment.ScaleResponse
+	(*Console_Lease)(nil),                     // 80: waypoint.deployment.Console.Lease
+	nil,                                       // 81: waypoint.deployment.WayBack.SnapshotsEntry
+	(*FindEphemeralDataResponse_Finding)(nil), // 82: waypoint.deployment.FindEphemeralDataResponse.Finding
+	nil,                           // 83: waypoint.deployment.AppStatus.UrlPortsEntry
+	(*apppb.Ref)(nil),             // 84: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil), // 85: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),         // 86: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),   // 87: google.protobuf.Duration
+	(*versionpb.Build)(nil),       // 88: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	78,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	84,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	79,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	79,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	85,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	80,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	78,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	79,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	86,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	84,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	85,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	15,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	13,  // 10: waypoint.deployment.Artifact.origin:type_name -> waypoint.deployment.Origin
-	79,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
+	85,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
 	14,  // 12: waypoint.deployment.Origin.bases:type_name -> waypoint.deployment.Base
 	17,  // 13: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	81,  // 14: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	87,  // 14: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
 	17,  // 15: waypoint.deployment.Service.image_health:type_name -> waypoint.deployment.HealthCheck
-	81,  // 16: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
-	81,  // 17: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	81,  // 18: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	78,  // 19: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	87,  // 16: waypoint.deployment.Service.max_start:type_name -> google.protobuf.Duration
+	87,  // 17: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	87,  // 18: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	84,  // 19: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	9,   // 20: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 21: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	79,  // 22: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	79,  // 23: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	79,  // 24: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	85,  // 22: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 23: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	85,  // 24: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	16,  // 25: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	26,  // 26: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	25,  // 27: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	23,  // 28: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	80,  // 29: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	80,  // 30: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	40,  // 31: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	28,  // 26: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	27,  // 27: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	25,  // 28: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	86,  // 29: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	86,  // 30: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	42,  // 31: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
 	3,   // 32: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	22,  // 33: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	79,  // 34: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	20,  // 35: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	21,  // 36: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	24,  // 33: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	85,  // 34: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	22,  // 35: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	23,  // 36: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
 	1,   // 37: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	19,  // 38: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
-	79,  // 39: waypoint.deployment.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	76,  // 40: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
-	79,  // 41: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
-	81,  // 42: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 43: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	79,  // 44: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	78,  // 45: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	23,  // 46: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 47: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	78,  // 48: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 49: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	81,  // 50: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	81,  // 51: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	27,  // 52: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	79,  // 53: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	79,  // 54: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	78,  // 55: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 56: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 57: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	79,  // 58: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	79,  // 59: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	80,  // 60: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	78,  // 61: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 62: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	82,  // 63: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	79,  // 64: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	79,  // 65: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	79,  // 66: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	79,  // 67: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	31,  // 68: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 69: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	79,  // 70: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	30,  // 71: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	27,  // 72: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	79,  // 73: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	79,  // 74: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	78,  // 75: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 76: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 77: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 78: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 79: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 80: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 81: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 82: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	78,  // 83: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 84: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	78,  // 85: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 86: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	78,  // 87: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 88: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	16,  // 89: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	26,  // 90: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	25,  // 91: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	40,  // 92: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	23,  // 93: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 94: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	20,  // 95: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 96: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	18,  // 97: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 98: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 99: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	18,  // 100: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 101: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	18,  // 102: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	18,  // 103: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 104: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 105: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	78,  // 106: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	18,  // 107: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	78,  // 108: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 109: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	28,  // 110: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 111: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	28,  // 112: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	78,  // 113: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	28,  // 114: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	78,  // 115: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	29,  // 116: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	78,  // 117: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	78,  // 118: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 119: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	18,  // 120: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	28,  // 121: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	18,  // 122: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	77,  // 123: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
-	63,  // 124: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	27,  // 125: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	24,  // 126: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	79,  // 127: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
-	79,  // 128: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	62,  // 129: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	69,  // 130: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	67,  // 131: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	65,  // 132: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	66,  // 133: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 134: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	79,  // 135: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	78,  // 136: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	79,  // 137: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	68,  // 138: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	68,  // 139: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	78,  // 140: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	78,  // 141: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	18,  // 142: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 143: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	18,  // 144: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	32,  // 145: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	34,  // 146: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	36,  // 147: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	38,  // 148: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	41,  // 149: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	43,  // 150: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
-	45,  // 151: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	47,  // 152: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	49,  // 153: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	51,  // 154: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	53,  // 155: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	55,  // 156: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	57,  // 157: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	59,  // 158: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	61,  // 159: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	74,  // 160: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	72,  // 161: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	70,  // 162: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	33,  // 163: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	35,  // 164: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	37,  // 165: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	39,  // 166: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	42,  // 167: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	44,  // 168: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
-	46,  // 169: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	48,  // 170: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	50,  // 171: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	52,  // 172: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	54,  // 173: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	56,  // 174: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	58,  // 175: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	60,  // 176: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	64,  // 177: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	75,  // 178: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	73,  // 179: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	71,  // 180: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	163, // [163:181] is the sub-list for method output_type
-	145, // [145:163] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	21,  // 38: waypoint.deployment.Deployment.way_back:type_name -> waypoint.deployment.WayBack
+	85,  // 39: waypoint.deployment.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	19,  // 40: waypoint.deployment.Deployment.console:type_name -> waypoint.deployment.Console
+	85,  // 41: waypoint.deployment.Console.since:type_name -> google.protobuf.Timestamp
+	80,  // 42: waypoint.deployment.Console.leases:type_name -> waypoint.deployment.Console.Lease
+	81,  // 43: waypoint.deployment.WayBack.snapshots:type_name -> waypoint.deployment.WayBack.SnapshotsEntry
+	85,  // 44: waypoint.deployment.WayBack.since:type_name -> google.protobuf.Timestamp
+	87,  // 45: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 46: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	85,  // 47: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	84,  // 48: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	25,  // 49: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 50: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	84,  // 51: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 52: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	87,  // 53: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	87,  // 54: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	29,  // 55: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	85,  // 56: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 57: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	84,  // 58: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 59: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 60: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	85,  // 61: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 62: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	86,  // 63: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	84,  // 64: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 65: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	88,  // 66: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	85,  // 67: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	85,  // 68: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	85,  // 69: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	85,  // 70: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	33,  // 71: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 72: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	85,  // 73: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	32,  // 74: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	29,  // 75: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	85,  // 76: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	85,  // 77: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	84,  // 78: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 79: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 80: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 81: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 82: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 83: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 84: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 85: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	84,  // 86: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 87: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	84,  // 88: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 89: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	84,  // 90: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 91: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	16,  // 92: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	28,  // 93: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	27,  // 94: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	42,  // 95: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	25,  // 96: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 97: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	22,  // 98: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 99: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	18,  // 100: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 101: waypoint.deployment.StartDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 102: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 103: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 104: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 105: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	18,  // 106: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 107: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 108: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	84,  // 109: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	18,  // 110: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	84,  // 111: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 112: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	30,  // 113: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 114: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	30,  // 115: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	84,  // 116: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	30,  // 117: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	84,  // 118: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	31,  // 119: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	84,  // 120: waypoint.deployment.FindEphemeralDataRequest.app:type_name -> waypoint.app.Ref
+	20,  // 121: waypoint.deployment.FindEphemeralDataRequest.seen:type_name -> waypoint.deployment.EphemeralData
+	82,  // 122: waypoint.deployment.FindEphemeralDataResponse.findings:type_name -> waypoint.deployment.FindEphemeralDataResponse.Finding
+	84,  // 123: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	84,  // 124: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 125: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	18,  // 126: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 127: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	18,  // 128: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	83,  // 129: waypoint.deployment.AppStatus.url_ports:type_name -> waypoint.deployment.AppStatus.UrlPortsEntry
+	67,  // 130: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	29,  // 131: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	26,  // 132: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	85,  // 133: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	85,  // 134: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	66,  // 135: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	73,  // 136: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	71,  // 137: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	69,  // 138: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	70,  // 139: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 140: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	85,  // 141: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	84,  // 142: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	85,  // 143: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	72,  // 144: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	72,  // 145: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	84,  // 146: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	84,  // 147: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	18,  // 148: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 149: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 150: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	85,  // 151: waypoint.deployment.Console.Lease.until:type_name -> google.protobuf.Timestamp
+	34,  // 152: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	36,  // 153: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	38,  // 154: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	40,  // 155: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	43,  // 156: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	45,  // 157: waypoint.deployment.DeploymentService.StartDeployment:input_type -> waypoint.deployment.StartDeploymentRequest
+	47,  // 158: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	49,  // 159: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	51,  // 160: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	53,  // 161: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	55,  // 162: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	57,  // 163: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	59,  // 164: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	61,  // 165: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	63,  // 166: waypoint.deployment.DeploymentService.FindEphemeralData:input_type -> waypoint.deployment.FindEphemeralDataRequest
+	65,  // 167: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	78,  // 168: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	76,  // 169: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	74,  // 170: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	35,  // 171: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	37,  // 172: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	39,  // 173: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	41,  // 174: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	44,  // 175: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	46,  // 176: waypoint.deployment.DeploymentService.StartDeployment:output_type -> waypoint.deployment.StartDeploymentResponse
+	48,  // 177: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	50,  // 178: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	52,  // 179: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	54,  // 180: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	56,  // 181: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	58,  // 182: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	60,  // 183: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	62,  // 184: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	64,  // 185: waypoint.deployment.DeploymentService.FindEphemeralData:output_type -> waypoint.deployment.FindEphemeralDataResponse
+	68,  // 186: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	79,  // 187: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	77,  // 188: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	75,  // 189: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	171, // [171:190] is the sub-list for method output_type
+	152, // [152:171] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -7080,7 +7489,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   69,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -36,6 +36,7 @@ const (
 	DeploymentService_FinishRelease_FullMethodName     = "/waypoint.deployment.DeploymentService/FinishRelease"
 	DeploymentService_ListReleases_FullMethodName      = "/waypoint.deployment.DeploymentService/ListReleases"
 	DeploymentService_ListInstances_FullMethodName     = "/waypoint.deployment.DeploymentService/ListInstances"
+	DeploymentService_FindEphemeralData_FullMethodName = "/waypoint.deployment.DeploymentService/FindEphemeralData"
 	DeploymentService_Status_FullMethodName            = "/waypoint.deployment.DeploymentService/Status"
 )
 
@@ -57,6 +58,8 @@ type DeploymentServiceClient interface {
 	FinishRelease(ctx context.Context, in *FinishReleaseRequest, opts ...grpc.CallOption) (*FinishReleaseResponse, error)
 	ListReleases(ctx context.Context, in *ListReleasesRequest, opts ...grpc.CallOption) (*ListReleasesResponse, error)
 	ListInstances(ctx context.Context, in *ListInstancesRequest, opts ...grpc.CallOption) (*ListInstancesResponse, error)
+	// FindEphemeralData lets the machines look at their containers now. Since release 0.6.
+	FindEphemeralData(ctx context.Context, in *FindEphemeralDataRequest, opts ...grpc.CallOption) (*FindEphemeralDataResponse, error)
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 }
 
@@ -208,6 +211,16 @@ func (c *deploymentServiceClient) ListInstances(ctx context.Context, in *ListIns
 	return out, nil
 }
 
+func (c *deploymentServiceClient) FindEphemeralData(ctx context.Context, in *FindEphemeralDataRequest, opts ...grpc.CallOption) (*FindEphemeralDataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindEphemeralDataResponse)
+	err := c.cc.Invoke(ctx, DeploymentService_FindEphemeralData_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *deploymentServiceClient) Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StatusResponse)
@@ -236,6 +249,8 @@ type DeploymentServiceServer interface {
 	FinishRelease(context.Context, *FinishReleaseRequest) (*FinishReleaseResponse, error)
 	ListReleases(context.Context, *ListReleasesRequest) (*ListReleasesResponse, error)
 	ListInstances(context.Context, *ListInstancesRequest) (*ListInstancesResponse, error)
+	// FindEphemeralData lets the machines look at their containers now. Since release 0.6.
+	FindEphemeralData(context.Context, *FindEphemeralDataRequest) (*FindEphemeralDataResponse, error)
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	mustEmbedUnimplementedDeploymentServiceServer()
 }
@@ -288,6 +303,9 @@ func (UnimplementedDeploymentServiceServer) ListReleases(context.Context, *ListR
 }
 func (UnimplementedDeploymentServiceServer) ListInstances(context.Context, *ListInstancesRequest) (*ListInstancesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListInstances not implemented")
+}
+func (UnimplementedDeploymentServiceServer) FindEphemeralData(context.Context, *FindEphemeralDataRequest) (*FindEphemeralDataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindEphemeralData not implemented")
 }
 func (UnimplementedDeploymentServiceServer) Status(context.Context, *StatusRequest) (*StatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
@@ -565,6 +583,24 @@ func _DeploymentService_ListInstances_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DeploymentService_FindEphemeralData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindEphemeralDataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeploymentServiceServer).FindEphemeralData(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeploymentService_FindEphemeralData_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeploymentServiceServer).FindEphemeralData(ctx, req.(*FindEphemeralDataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _DeploymentService_Status_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(StatusRequest)
 	if err := dec(in); err != nil {
@@ -645,6 +681,10 @@ var DeploymentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListInstances",
 			Handler:    _DeploymentService_ListInstances_Handler,
+		},
+		{
+			MethodName: "FindEphemeralData",
+			Handler:    _DeploymentService_FindEphemeralData_Handler,
 		},
 		{
 			MethodName: "Status",

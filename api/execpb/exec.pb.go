@@ -53,8 +53,11 @@ type Open struct {
 	// The session lasts until the processes have ended that the command leaves in the background. Otherwise they
 	// are stopped when the command exits, as entrypoints before 0.3 always do.
 	WaitForBackground bool `protobuf:"varint,16,opt,name=wait_for_background,json=waitForBackground,proto3" json:"wait_for_background,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// If the app has crashed, the session gets an instance in which the app is not started until the session ends.
+	// Servers before release 0.6 ignore this field.
+	Console       bool `protobuf:"varint,17,opt,name=console,proto3" json:"console,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Open) Reset() {
@@ -188,6 +191,13 @@ func (x *Open) GetJobAttempt() uint32 {
 func (x *Open) GetWaitForBackground() bool {
 	if x != nil {
 		return x.WaitForBackground
+	}
+	return false
+}
+
+func (x *Open) GetConsole() bool {
+	if x != nil {
+		return x.Console
 	}
 	return false
 }
@@ -565,6 +575,7 @@ type Output struct {
 	//	*Output_Refused
 	//	*Output_Pong
 	//	*Output_StdinAck
+	//	*Output_Notice
 	Kind          isOutput_Kind `protobuf_oneof:"kind"`
 	Offset        uint64        `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"` // of the data's first byte in its stream
 	unknownFields protoimpl.UnknownFields
@@ -671,6 +682,15 @@ func (x *Output) GetStdinAck() uint64 {
 	return 0
 }
 
+func (x *Output) GetNotice() string {
+	if x != nil {
+		if x, ok := x.Kind.(*Output_Notice); ok {
+			return x.Notice
+		}
+	}
+	return ""
+}
+
 func (x *Output) GetOffset() uint64 {
 	if x != nil {
 		return x.Offset
@@ -710,6 +730,10 @@ type Output_StdinAck struct {
 	StdinAck uint64 `protobuf:"varint,7,opt,name=stdin_ack,json=stdinAck,proto3,oneof"` // bytes of input that need not be sent again
 }
 
+type Output_Notice struct {
+	Notice string `protobuf:"bytes,9,opt,name=notice,proto3,oneof"` // for the user; only before opened, and only with Open.console
+}
+
 func (*Output_Opened) isOutput_Kind() {}
 
 func (*Output_Stdout) isOutput_Kind() {}
@@ -723,6 +747,8 @@ func (*Output_Refused) isOutput_Kind() {}
 func (*Output_Pong) isOutput_Kind() {}
 
 func (*Output_StdinAck) isOutput_Kind() {}
+
+func (*Output_Notice) isOutput_Kind() {}
 
 type Opened struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1292,7 +1318,7 @@ var File_api_execpb_exec_proto protoreflect.FileDescriptor
 
 const file_api_execpb_exec_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/execpb/exec.proto\x12\rwaypoint.exec\x1a\x13api/apppb/app.proto\x1a\x13api/errpb/err.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x03\n" +
+	"\x15api/execpb/exec.proto\x12\rwaypoint.exec\x1a\x13api/apppb/app.proto\x1a\x13api/errpb/err.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x83\x04\n" +
 	"\x04Open\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12#\n" +
@@ -1312,7 +1338,8 @@ const file_api_execpb_exec_proto_rawDesc = "" +
 	"\x06job_id\x18\x0e \x01(\tR\x05jobId\x12\x1f\n" +
 	"\vjob_attempt\x18\x0f \x01(\rR\n" +
 	"jobAttempt\x12.\n" +
-	"\x13wait_for_background\x18\x10 \x01(\bR\x11waitForBackground\"L\n" +
+	"\x13wait_for_background\x18\x10 \x01(\bR\x11waitForBackground\x12\x18\n" +
+	"\aconsole\x18\x11 \x01(\bR\aconsole\"L\n" +
 	"\x06Resume\x12\x16\n" +
 	"\x06stdout\x18\x01 \x01(\x04R\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\x04R\x06stderr\x12\x12\n" +
@@ -1335,7 +1362,7 @@ const file_api_execpb_exec_proto_rawDesc = "" +
 	"\x04ping\x18\a \x01(\bH\x00R\x04ping\x12&\n" +
 	"\x03ack\x18\t \x01(\v2\x12.waypoint.exec.AckH\x00R\x03ack\x12\x16\n" +
 	"\x06offset\x18\b \x01(\x04R\x06offsetB\x06\n" +
-	"\x04kind\"\xae\x02\n" +
+	"\x04kind\"\xc8\x02\n" +
 	"\x06Output\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x15.waypoint.exec.OpenedH\x00R\x06opened\x12 \n" +
 	"\x06stdout\x18\x02 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04H\x00R\x06stdout\x12 \n" +
@@ -1343,7 +1370,8 @@ const file_api_execpb_exec_proto_rawDesc = "" +
 	"\x04exit\x18\x04 \x01(\v2\x13.waypoint.exec.ExitH\x00R\x04exit\x12/\n" +
 	"\arefused\x18\x05 \x01(\v2\x13.waypoint.err.ErrorH\x00R\arefused\x12\x14\n" +
 	"\x04pong\x18\x06 \x01(\bH\x00R\x04pong\x12\x1d\n" +
-	"\tstdin_ack\x18\a \x01(\x04H\x00R\bstdinAck\x12\x16\n" +
+	"\tstdin_ack\x18\a \x01(\x04H\x00R\bstdinAck\x12\x18\n" +
+	"\x06notice\x18\t \x01(\tH\x00R\x06notice\x12\x16\n" +
 	"\x06offset\x18\b \x01(\x04R\x06offsetB\x06\n" +
 	"\x04kind\"}\n" +
 	"\x06Opened\x12\x1d\n" +
@@ -1490,6 +1518,7 @@ func file_api_execpb_exec_proto_init() {
 		(*Output_Refused)(nil),
 		(*Output_Pong)(nil),
 		(*Output_StdinAck)(nil),
+		(*Output_Notice)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -44,8 +44,8 @@ type Source struct {
 	ProblemSince  *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=problem_since,json=problemSince,proto3" json:"problem_since,omitempty"`
 	Asked         uint64                 `protobuf:"varint,13,opt,name=asked,proto3" json:"asked,omitempty"`       // how many polls webhooks and users have asked for
 	Answered      uint64                 `protobuf:"varint,14,opt,name=answered,proto3" json:"answered,omitempty"` // how many of these have been made
-	// auto_init lets jobs do without a waypoint.hcl: a Dockerfile alone is one app, and Compose files get the project's
-	// name, whatever they say. It stays set while the URL stays.
+	// auto_init lets jobs do without a waypoint.hcl: they add the files that "waypoint init" would write, and Compose files
+	// get the project's name, whatever they say. It stays set while the URL stays.
 	AutoInit      bool     `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
 	Host          *Host    `protobuf:"bytes,410,opt,name=host,proto3" json:"host,omitempty"`       // unset in a request: it stays while the URL does; since node version 5
 	Posting       *Posting `protobuf:"bytes,411,opt,name=posting,proto3" json:"posting,omitempty"` // only in answers of GetProject

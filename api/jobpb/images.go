@@ -1,9 +1,21 @@
 package jobpb
 
+import "slices"
+
 // ImageStage is the name of the stages whose messages say that the tag of an app's image has moved.
 const ImageStage = "image"
 
-// MovesToConfirm returns the messages of these stages if the job has ended because of Spec.AskImages, or else nil.
+// DataStage is the name of the stages that say that an app has data outside of its volumes.
+const DataStage = "data"
+
+// AsksAboutData reports whether the job has ended because of Spec.AskData.
+func (j *Job) AsksAboutData() bool {
+	isAboutData := func(stage *Stage) bool { return stage.GetName() == DataStage }
+	hasEndedItself := j.GetState() == State_STATE_CANCELED && !j.GetCancelRequested()
+	return j.GetSpec().GetAskData() && hasEndedItself && slices.ContainsFunc(j.GetStages(), isAboutData)
+}
+
+// MovesToConfirm returns the messages of the stages about images if the job has ended because of Spec.AskImages, or else nil.
 func (j *Job) MovesToConfirm() (moves []string) {
 	if !j.GetSpec().GetAskImages() || j.GetState() != State_STATE_CANCELED || j.GetCancelRequested() {
 		return nil

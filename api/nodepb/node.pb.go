@@ -735,7 +735,8 @@ func (x *NodeKeys) GetError() string {
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Vitals        bool                   `protobuf:"varint,1,opt,name=vitals,proto3" json:"vitals,omitempty"`
-	Use           *UseRequest            `protobuf:"bytes,460,opt,name=use,proto3" json:"use,omitempty"` // if set, the answer has only unused_for; since version 5
+	Use           *UseRequest            `protobuf:"bytes,460,opt,name=use,proto3" json:"use,omitempty"`    // if set, the answer has only unused_for; since version 5
+	Look          *runnerpb.Look         `protobuf:"bytes,1020,opt,name=look,proto3" json:"look,omitempty"` // if set, the answer has only looked; since version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -780,6 +781,13 @@ func (x *StatusRequest) GetVitals() bool {
 func (x *StatusRequest) GetUse() *UseRequest {
 	if x != nil {
 		return x.Use
+	}
+	return nil
+}
+
+func (x *StatusRequest) GetLook() *runnerpb.Look {
+	if x != nil {
+		return x.Look
 	}
 	return nil
 }
@@ -863,6 +871,7 @@ type StatusResponse struct {
 	Vitals            *Vitals                  `protobuf:"bytes,20,opt,name=vitals,proto3" json:"vitals,omitempty"`                                 // if requested
 	UnusedFor         []int64                  `protobuf:"varint,460,rep,packed,name=unused_for,json=unusedFor,proto3" json:"unused_for,omitempty"` // nanoseconds, for each deployment of the UseRequest; 0: it is in use
 	DnsProvider       *DNSProviderStatus       `protobuf:"bytes,461,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"`   // unset: the node has nothing to report; since release 0.4
+	Looked            *runnerpb.Looked         `protobuf:"bytes,1020,opt,name=looked,proto3" json:"looked,omitempty"`                               // the answers of the node's runners together
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -991,6 +1000,13 @@ func (x *StatusResponse) GetUnusedFor() []int64 {
 func (x *StatusResponse) GetDnsProvider() *DNSProviderStatus {
 	if x != nil {
 		return x.DnsProvider
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetLooked() *runnerpb.Looked {
+	if x != nil {
+		return x.Looked
 	}
 	return nil
 }
@@ -2512,15 +2528,16 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"U\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x81\x01\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06vitals\x18\x01 \x01(\bR\x06vitals\x12,\n" +
-	"\x03use\x18\xcc\x03 \x01(\v2\x19.waypoint.node.UseRequestR\x03use\"g\n" +
+	"\x03use\x18\xcc\x03 \x01(\v2\x19.waypoint.node.UseRequestR\x03use\x12*\n" +
+	"\x04look\x18\xfc\a \x01(\v2\x15.waypoint.runner.LookR\x04look\"g\n" +
 	"\n" +
 	"UseRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x0edeployment_ids\x18\x03 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\rdeploymentIds\"\xaa\x05\n" +
+	"\x0edeployment_ids\x18\x03 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\rdeploymentIds\"\xdc\x05\n" +
 	"\x0eStatusResponse\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x18\n" +
@@ -2537,7 +2554,8 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\x12\x1e\n" +
 	"\n" +
 	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\x12D\n" +
-	"\fdns_provider\x18\xcd\x03 \x01(\v2 .waypoint.node.DNSProviderStatusR\vdnsProvider\"L\n" +
+	"\fdns_provider\x18\xcd\x03 \x01(\v2 .waypoint.node.DNSProviderStatusR\vdnsProvider\x120\n" +
+	"\x06looked\x18\xfc\a \x01(\v2\x17.waypoint.runner.LookedR\x06looked\"L\n" +
 	"\x11DNSProviderStatus\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12!\n" +
 	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xb0\x03\n" +
@@ -2740,96 +2758,100 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	nil,                                   // 42: waypoint.node.Vitals.CertificatesEntry
 	(*commandpb.Command)(nil),             // 43: waypoint.command.Command
 	(*commandpb.Result)(nil),              // 44: waypoint.command.Result
-	(*clusterpb.UserStream)(nil),          // 45: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 46: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 47: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 48: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 49: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 50: waypoint.cluster.LogStatus
-	(*runnerpb.Disk)(nil),                 // 51: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 52: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 53: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 54: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 55: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 56: waypoint.logs.Volume
-	(*journalpb.Progress)(nil),            // 57: waypoint.journal.Progress
-	(*clusterpb.AcceptClockRequest)(nil),  // 58: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 59: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 60: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 61: waypoint.exec.Output
+	(*runnerpb.Look)(nil),                 // 45: waypoint.runner.Look
+	(*clusterpb.UserStream)(nil),          // 46: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 47: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 48: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 49: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 50: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 51: waypoint.cluster.LogStatus
+	(*runnerpb.Looked)(nil),               // 52: waypoint.runner.Looked
+	(*runnerpb.Disk)(nil),                 // 53: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 54: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 55: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 56: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 57: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 58: waypoint.logs.Volume
+	(*journalpb.Progress)(nil),            // 59: waypoint.journal.Progress
+	(*clusterpb.AcceptClockRequest)(nil),  // 60: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 61: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 62: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 63: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
 	43, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
 	44, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
 	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
 	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	45, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	46, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	47, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	48, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	49, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	50, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
-	17, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	16, // 11: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
-	51, // 12: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	52, // 13: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	42, // 14: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	18, // 15: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	53, // 16: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
-	19, // 17: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	46, // 18: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	46, // 19: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	22, // 20: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	54, // 21: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	55, // 22: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	56, // 23: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	53, // 24: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	54, // 25: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	57, // 26: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
-	20, // 27: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 28: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 29: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 30: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 31: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 32: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	58, // 33: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 34: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 35: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	21, // 36: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	24, // 37: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	26, // 38: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	28, // 39: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	59, // 40: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	30, // 41: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	32, // 42: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	34, // 43: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	38, // 44: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
-	40, // 45: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
-	36, // 46: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 47: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 48: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 49: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 50: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 51: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	60, // 52: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 53: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 54: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	23, // 55: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	25, // 56: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	27, // 57: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	29, // 58: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	61, // 59: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	31, // 60: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	33, // 61: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	35, // 62: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	39, // 63: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
-	41, // 64: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
-	37, // 65: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	47, // [47:66] is the sub-list for method output_type
-	28, // [28:47] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	45, // 4: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
+	46, // 5: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	47, // 6: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	48, // 7: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	49, // 8: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	50, // 9: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	51, // 10: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	17, // 11: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
+	16, // 12: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
+	52, // 13: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
+	53, // 14: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	54, // 15: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	42, // 16: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	18, // 17: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
+	55, // 18: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	19, // 19: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
+	47, // 20: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	47, // 21: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	22, // 22: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	56, // 23: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	57, // 24: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	58, // 25: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	55, // 26: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	56, // 27: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	59, // 28: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
+	20, // 29: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 30: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 31: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 32: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 33: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 34: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	60, // 35: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 36: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 37: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	21, // 38: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	24, // 39: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	26, // 40: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	28, // 41: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	61, // 42: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	30, // 43: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	32, // 44: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	34, // 45: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	38, // 46: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
+	40, // 47: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
+	36, // 48: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 49: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 50: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 51: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 52: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 53: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	62, // 54: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 55: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 56: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	23, // 57: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	25, // 58: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	27, // 59: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	29, // 60: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	63, // 61: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	31, // 62: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	33, // 63: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	35, // 64: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	39, // 65: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
+	41, // 66: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
+	37, // 67: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	49, // [49:68] is the sub-list for method output_type
+	30, // [30:49] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }

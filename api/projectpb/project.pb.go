@@ -117,8 +117,11 @@ type Project struct {
 	Imports             []*Import               `protobuf:"bytes,860,rep,name=imports,proto3" json:"imports,omitempty"`                                                    // only in the state; since node version 6
 	Branches            []*Branch               `protobuf:"bytes,1000,rep,name=branches,proto3" json:"branches,omitempty"`                                                 // oldest first; only in the state; since node version 8
 	GuardsUpdates       bool                    `protobuf:"varint,1001,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`                 // see ApplyProjectRequest; since node version 8
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// added_files are what "waypoint init" would write for a repository that has no project file. Jobs add those that a
+	// commit lacks. Since node version 8.
+	AddedFiles    *StoredFiles `protobuf:"bytes,1020,opt,name=added_files,json=addedFiles,proto3" json:"added_files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Project) Reset() {
@@ -310,6 +313,13 @@ func (x *Project) GetGuardsUpdates() bool {
 		return x.GuardsUpdates
 	}
 	return false
+}
+
+func (x *Project) GetAddedFiles() *StoredFiles {
+	if x != nil {
+		return x.AddedFiles
+	}
+	return nil
 }
 
 // Branch says that some volumes and databases of a workspace have gone back to an earlier state.
@@ -753,7 +763,8 @@ type StoredFiles struct {
 	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`    // Files; empty in answers
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // that the project had when they were stored
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	IsTemplate    bool                   `protobuf:"varint,5,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"` // the project began with stored files, so they are read as by "waypoint init -from"
+	IsTemplate    bool                   `protobuf:"varint,5,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"`    // the project began with stored files, so they are read as by "waypoint init -from"
+	IsProposal    bool                   `protobuf:"varint,1020,opt,name=is_proposal,json=isProposal,proto3" json:"is_proposal,omitempty"` // a job has stored them, and no user has changed them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +834,74 @@ func (x *StoredFiles) GetIsTemplate() bool {
 	return false
 }
 
+func (x *StoredFiles) GetIsProposal() bool {
+	if x != nil {
+		return x.IsProposal
+	}
+	return false
+}
+
+// Protection says how a cluster protects the data of its projects.
+type Protection struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HasBucket     bool                   `protobuf:"varint,1,opt,name=has_bucket,json=hasBucket,proto3" json:"has_bucket,omitempty"`          // backups go to the cluster's bucket
+	Machines      uint32                 `protobuf:"varint,2,opt,name=machines,proto3" json:"machines,omitempty"`                             // that "waypoint machine" has set up
+	VolumeCopies  uint32                 `protobuf:"varint,3,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"` // see waypoint.machine.Settings
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Protection) Reset() {
+	*x = Protection{}
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Protection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Protection) ProtoMessage() {}
+
+func (x *Protection) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Protection.ProtoReflect.Descriptor instead.
+func (*Protection) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Protection) GetHasBucket() bool {
+	if x != nil {
+		return x.HasBucket
+	}
+	return false
+}
+
+func (x *Protection) GetMachines() uint32 {
+	if x != nil {
+		return x.Machines
+	}
+	return 0
+}
+
+func (x *Protection) GetVolumeCopies() uint32 {
+	if x != nil {
+		return x.VolumeCopies
+	}
+	return 0
+}
+
 // Files are the contents of stored files.
 type Files struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -833,7 +912,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +924,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +937,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -883,7 +962,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +974,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +987,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -944,7 +1023,7 @@ type LimitedAllowance struct {
 
 func (x *LimitedAllowance) Reset() {
 	*x = LimitedAllowance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1035,7 @@ func (x *LimitedAllowance) String() string {
 func (*LimitedAllowance) ProtoMessage() {}
 
 func (x *LimitedAllowance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1048,7 @@ func (x *LimitedAllowance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitedAllowance.ProtoReflect.Descriptor instead.
 func (*LimitedAllowance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LimitedAllowance) GetName() string {
@@ -999,7 +1078,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1090,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1103,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Variable) GetName() string {
@@ -1071,7 +1150,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1162,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1175,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *App) GetName() string {
@@ -1155,7 +1234,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1246,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1259,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Predecessor) GetName() string {
@@ -1271,7 +1350,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1362,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1375,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -1324,7 +1403,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1415,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1428,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -1383,7 +1462,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1474,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1487,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -1474,7 +1553,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1565,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1578,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -1551,7 +1630,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1642,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1655,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1627,7 +1706,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1718,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1731,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Workspace) GetName() string {
@@ -1705,7 +1784,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1796,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1809,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Fork) GetProject() string {
@@ -1843,7 +1922,7 @@ type ApplyProjectRequest struct {
 	InheritTokens  bool `protobuf:"varint,7,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"` // and the rules of single sign-on
 	InheritVolumes bool `protobuf:"varint,8,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"`
 	// The following are for users, and need node version 5. Servers before release 0.3 ignore them.
-	Files       *Files  `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // replaces all stored files
+	Files       *Files  `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // replaces all stored files, or the added files of a repository with auto_init
 	DeleteFiles bool    `protobuf:"varint,10,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`
 	IfVersion   *uint64 `protobuf:"varint,11,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"` // of the project; 0: it must not exist
 	// guards_updates gives the Compose files of a new project the defaults that "waypoint init" writes: apps with data
@@ -1855,7 +1934,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +1946,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +1959,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1993,13 +2072,14 @@ type ApplyProjectResponse struct {
 	Project        *Project               `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
 	RecordsVolumes bool                   `protobuf:"varint,2,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"` // false: some server has release 0.1, which would forget them
 	Predecessor    *Predecessor           `protobuf:"bytes,3,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                              // unset: no project of this name was destroyed
+	Protection     *Protection            `protobuf:"bytes,1020,opt,name=protection,proto3" json:"protection,omitempty"`                             // servers before release 0.6 send none
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2091,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2104,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -2048,6 +2128,13 @@ func (x *ApplyProjectResponse) GetPredecessor() *Predecessor {
 	return nil
 }
 
+func (x *ApplyProjectResponse) GetProtection() *Protection {
+	if x != nil {
+		return x.Protection
+	}
+	return nil
+}
+
 type GetProjectRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2057,7 +2144,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2156,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2169,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -2102,7 +2189,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2201,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2214,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -2154,7 +2241,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2253,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2266,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -2206,7 +2293,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2305,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2318,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -2258,7 +2345,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2357,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2370,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -2309,7 +2396,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2408,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2421,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -2353,7 +2440,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2452,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2465,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -2402,7 +2489,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2501,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2514,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -2476,7 +2563,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2575,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2588,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -2528,7 +2615,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2627,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2640,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -2578,7 +2665,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2677,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2690,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 type ListWorkspacesRequest struct {
@@ -2617,7 +2704,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2716,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2729,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2676,7 +2763,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2775,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2788,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2729,7 +2816,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2828,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2841,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2789,7 +2876,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2888,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2901,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2849,7 +2936,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2948,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[37]
+	mi := &file_api_projectpb_project_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2961,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2906,7 +2993,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3005,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[38]
+	mi := &file_api_projectpb_project_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3018,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{38}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{39}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2949,7 +3036,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[39]
+	mi := &file_api_projectpb_project_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3048,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[39]
+	mi := &file_api_projectpb_project_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3061,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{39}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -3027,7 +3114,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[40]
+	mi := &file_api_projectpb_project_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3126,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[40]
+	mi := &file_api_projectpb_project_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,14 +3139,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{40}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{41}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc9\n" +
 	"\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -3088,7 +3175,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\rimage_records\x18\xee\x05 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\fimageRecords\x123\n" +
 	"\aimports\x18\xdc\x06 \x03(\v2\x18.waypoint.project.ImportR\aimports\x125\n" +
 	"\bbranches\x18\xe8\a \x03(\v2\x18.waypoint.project.BranchR\bbranches\x12&\n" +
-	"\x0eguards_updates\x18\xe9\a \x01(\bR\rguardsUpdates\"\x86\x02\n" +
+	"\x0eguards_updates\x18\xe9\a \x01(\bR\rguardsUpdates\x12?\n" +
+	"\vadded_files\x18\xfc\a \x01(\v2\x1d.waypoint.project.StoredFilesR\n" +
+	"addedFiles\"\x86\x02\n" +
 	"\x06Branch\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x129\n" +
 	"\n" +
@@ -3131,7 +3220,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06sample\x18\x05 \x01(\rR\x06sample\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\xd3\x01\n" +
 	"\vStoredFiles\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
@@ -3139,7 +3228,15 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x1f\n" +
 	"\vis_template\x18\x05 \x01(\bR\n" +
-	"isTemplate\"\x87\x01\n" +
+	"isTemplate\x12 \n" +
+	"\vis_proposal\x18\xfc\a \x01(\bR\n" +
+	"isProposal\"l\n" +
+	"\n" +
+	"Protection\x12\x1d\n" +
+	"\n" +
+	"has_bucket\x18\x01 \x01(\bR\thasBucket\x12\x1a\n" +
+	"\bmachines\x18\x02 \x01(\rR\bmachines\x12#\n" +
+	"\rvolume_copies\x18\x03 \x01(\rR\fvolumeCopies\"\x87\x01\n" +
 	"\x05Files\x12D\n" +
 	"\x05texts\x18\x01 \x03(\v2\".waypoint.project.Files.TextsEntryB\n" +
 	"\xf8\xe0\x18\x80\x80\x10\x80\xe1\x18\x10R\x05texts\x1a8\n" +
@@ -3264,11 +3361,14 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x15PreviewVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
-	"\v_if_version\"\xb5\x01\n" +
+	"\v_if_version\"\xf4\x01\n" +
 	"\x14ApplyProjectResponse\x123\n" +
 	"\aproject\x18\x01 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x12'\n" +
 	"\x0frecords_volumes\x18\x02 \x01(\bR\x0erecordsVolumes\x12?\n" +
-	"\vpredecessor\x18\x03 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"'\n" +
+	"\vpredecessor\x18\x03 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x12=\n" +
+	"\n" +
+	"protection\x18\xfc\a \x01(\v2\x1c.waypoint.project.ProtectionR\n" +
+	"protection\"'\n" +
 	"\x11GetProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x8a\x01\n" +
 	"\x12GetProjectResponse\x123\n" +
@@ -3379,7 +3479,7 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 }
 
 var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
 	(*Project)(nil),                 // 1: waypoint.project.Project
@@ -3389,149 +3489,152 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*RestoreTest)(nil),             // 5: waypoint.project.RestoreTest
 	(*AbandonedWorkspace)(nil),      // 6: waypoint.project.AbandonedWorkspace
 	(*StoredFiles)(nil),             // 7: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 8: waypoint.project.Files
-	(*Allowances)(nil),              // 9: waypoint.project.Allowances
-	(*LimitedAllowance)(nil),        // 10: waypoint.project.LimitedAllowance
-	(*Variable)(nil),                // 11: waypoint.project.Variable
-	(*App)(nil),                     // 12: waypoint.project.App
-	(*Predecessor)(nil),             // 13: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 14: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 15: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 16: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 17: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 18: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 19: waypoint.project.Workspace
-	(*Fork)(nil),                    // 20: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 21: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 22: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 23: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 24: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 25: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 26: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 27: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 28: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 29: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 30: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 31: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 32: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 33: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 34: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 35: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 36: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 37: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 38: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 39: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 40: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 41: waypoint.project.ChangeSecretsResponse
-	nil,                             // 42: waypoint.project.Files.TextsEntry
-	nil,                             // 43: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 44: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 45: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 46: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 47: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 48: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 49: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 50: waypoint.preview.Comparison
-	(*outdatedpb.Workspace)(nil),    // 51: waypoint.outdated.Workspace
-	(*journalpb.Point)(nil),         // 52: waypoint.journal.Point
-	(*backuppb.Failure)(nil),        // 53: waypoint.backup.Failure
-	(*configpb.Policy)(nil),         // 54: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 55: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 56: waypoint.deployment.Deployment
+	(*Protection)(nil),              // 8: waypoint.project.Protection
+	(*Files)(nil),                   // 9: waypoint.project.Files
+	(*Allowances)(nil),              // 10: waypoint.project.Allowances
+	(*LimitedAllowance)(nil),        // 11: waypoint.project.LimitedAllowance
+	(*Variable)(nil),                // 12: waypoint.project.Variable
+	(*App)(nil),                     // 13: waypoint.project.App
+	(*Predecessor)(nil),             // 14: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 15: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 16: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 17: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 18: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 19: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 20: waypoint.project.Workspace
+	(*Fork)(nil),                    // 21: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 22: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 23: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 24: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 25: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 26: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 27: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 28: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 29: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 30: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 31: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 32: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 33: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 34: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 35: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 36: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 37: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 38: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 39: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 40: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 41: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 42: waypoint.project.ChangeSecretsResponse
+	nil,                             // 43: waypoint.project.Files.TextsEntry
+	nil,                             // 44: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 45: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 46: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 47: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 48: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 49: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 50: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 51: waypoint.preview.Comparison
+	(*outdatedpb.Workspace)(nil),    // 52: waypoint.outdated.Workspace
+	(*journalpb.Point)(nil),         // 53: waypoint.journal.Point
+	(*backuppb.Failure)(nil),        // 54: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 55: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 56: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 57: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	45, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	45, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	12, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	11, // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	11, // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	46, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	47, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	48, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	47, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
-	9,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	46, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	46, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	13, // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	12, // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	12, // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	47, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	48, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	49, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	48, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	10, // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
 	7,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	49, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	50, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	50, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	51, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
 	6,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
 	4,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
 	5,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
-	51, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
+	52, // 16: waypoint.project.Project.image_records:type_name -> waypoint.outdated.Workspace
 	3,  // 17: waypoint.project.Project.imports:type_name -> waypoint.project.Import
 	2,  // 18: waypoint.project.Project.branches:type_name -> waypoint.project.Branch
-	45, // 19: waypoint.project.Branch.created_at:type_name -> google.protobuf.Timestamp
-	45, // 20: waypoint.project.Branch.source_at:type_name -> google.protobuf.Timestamp
-	0,  // 21: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	52, // 22: waypoint.project.Restore.point:type_name -> waypoint.journal.Point
-	45, // 23: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
-	53, // 24: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
-	45, // 25: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	42, // 26: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	10, // 27: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
-	45, // 28: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	45, // 29: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	54, // 30: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	45, // 31: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	45, // 32: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	55, // 33: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	14, // 34: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	14, // 35: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	15, // 36: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	47, // 37: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	17, // 38: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	45, // 39: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	45, // 40: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	20, // 41: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	45, // 42: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	45, // 43: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	43, // 44: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	44, // 45: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	46, // 46: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	8,  // 47: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 48: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	13, // 49: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 50: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	13, // 51: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	8,  // 52: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 53: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 54: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	13, // 55: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	10, // 56: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
-	10, // 57: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
-	1,  // 58: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	56, // 59: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	19, // 60: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	16, // 61: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	18, // 62: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	21, // 63: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	23, // 64: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	23, // 65: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	26, // 66: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	28, // 67: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	32, // 68: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	30, // 69: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	34, // 70: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	36, // 71: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	36, // 72: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	38, // 73: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	40, // 74: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	22, // 75: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	24, // 76: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	25, // 77: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	27, // 78: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	29, // 79: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	33, // 80: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	31, // 81: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	35, // 82: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	37, // 83: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	37, // 84: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	39, // 85: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	41, // 86: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	75, // [75:87] is the sub-list for method output_type
-	63, // [63:75] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	7,  // 19: waypoint.project.Project.added_files:type_name -> waypoint.project.StoredFiles
+	46, // 20: waypoint.project.Branch.created_at:type_name -> google.protobuf.Timestamp
+	46, // 21: waypoint.project.Branch.source_at:type_name -> google.protobuf.Timestamp
+	0,  // 22: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	53, // 23: waypoint.project.Restore.point:type_name -> waypoint.journal.Point
+	46, // 24: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	54, // 25: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	46, // 26: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	43, // 27: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	11, // 28: waypoint.project.Allowances.limited:type_name -> waypoint.project.LimitedAllowance
+	46, // 29: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	46, // 30: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	55, // 31: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	46, // 32: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	46, // 33: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	56, // 34: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	15, // 35: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	15, // 36: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	16, // 37: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	48, // 38: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	18, // 39: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	46, // 40: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	46, // 41: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	21, // 42: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	46, // 43: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	46, // 44: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	44, // 45: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	45, // 46: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	47, // 47: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	9,  // 48: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 49: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	14, // 50: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	8,  // 51: waypoint.project.ApplyProjectResponse.protection:type_name -> waypoint.project.Protection
+	1,  // 52: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	14, // 53: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	9,  // 54: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 55: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 56: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	14, // 57: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	11, // 58: waypoint.project.AllowRequest.allow_in:type_name -> waypoint.project.LimitedAllowance
+	11, // 59: waypoint.project.AllowRequest.deny_in:type_name -> waypoint.project.LimitedAllowance
+	1,  // 60: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	57, // 61: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	20, // 62: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	17, // 63: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	19, // 64: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	22, // 65: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	24, // 66: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	24, // 67: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	27, // 68: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	29, // 69: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	33, // 70: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	31, // 71: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	35, // 72: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	37, // 73: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	37, // 74: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	39, // 75: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	41, // 76: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	23, // 77: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	25, // 78: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	26, // 79: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	28, // 80: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	30, // 81: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	34, // 82: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	32, // 83: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	36, // 84: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	38, // 85: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	38, // 86: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	40, // 87: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	42, // 88: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	77, // [77:89] is the sub-list for method output_type
+	65, // [65:77] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -3539,14 +3642,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[20].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -841,6 +841,7 @@ type Up struct {
 	//	*Up_Ping
 	//	*Up_Goodbye
 	//	*Up_Disks
+	//	*Up_Looked
 	Kind          isUp_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -955,6 +956,15 @@ func (x *Up) GetDisks() *Disks {
 	return nil
 }
 
+func (x *Up) GetLooked() *Looked {
+	if x != nil {
+		if x, ok := x.Kind.(*Up_Looked); ok {
+			return x.Looked
+		}
+	}
+	return nil
+}
+
 type isUp_Kind interface {
 	isUp_Kind()
 }
@@ -991,6 +1001,10 @@ type Up_Disks struct {
 	Disks *Disks `protobuf:"bytes,20,opt,name=disks,proto3,oneof"` // answers report_disks
 }
 
+type Up_Looked struct {
+	Looked *Looked `protobuf:"bytes,1020,opt,name=looked,proto3,oneof"`
+}
+
 func (*Up_Hello) isUp_Kind() {}
 
 func (*Up_Output) isUp_Kind() {}
@@ -1006,6 +1020,8 @@ func (*Up_Ping) isUp_Kind() {}
 func (*Up_Goodbye) isUp_Kind() {}
 
 func (*Up_Disks) isUp_Kind() {}
+
+func (*Up_Looked) isUp_Kind() {}
 
 type Hello struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1418,9 +1434,11 @@ func (*Goodbye) Descriptor() ([]byte, []int) {
 
 // Disks are file systems of a machine.
 type Disks struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"` // set by the runner's node
-	Disks         []*Disk                `protobuf:"bytes,2,rep,name=disks,proto3" json:"disks,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Host  string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"` // set by the runner's node
+	Disks []*Disk                `protobuf:"bytes,2,rep,name=disks,proto3" json:"disks,omitempty"`
+	// ephemeral is what the runner has lately found in the containers of its engine. Since release 0.6.
+	Ephemeral     []*deploymentpb.EphemeralData `protobuf:"bytes,1020,rep,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1469,6 +1487,127 @@ func (x *Disks) GetDisks() []*Disk {
 	return nil
 }
 
+func (x *Disks) GetEphemeral() []*deploymentpb.EphemeralData {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return nil
+}
+
+// Look asks a runner to look for ephemeral data in the containers of some deployments now. Since release 0.6.
+type Look struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	DeploymentIds []string               `protobuf:"bytes,2,rep,name=deployment_ids,json=deploymentIds,proto3" json:"deployment_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Look) Reset() {
+	*x = Look{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Look) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Look) ProtoMessage() {}
+
+func (x *Look) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Look.ProtoReflect.Descriptor instead.
+func (*Look) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Look) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Look) GetDeploymentIds() []string {
+	if x != nil {
+		return x.DeploymentIds
+	}
+	return nil
+}
+
+// Looked answers a Look.
+type Looked struct {
+	state         protoimpl.MessageState        `protogen:"open.v1"`
+	Id            string                        `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Ephemeral     []*deploymentpb.EphemeralData `protobuf:"bytes,2,rep,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Incomplete    bool                          `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Looked) Reset() {
+	*x = Looked{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Looked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Looked) ProtoMessage() {}
+
+func (x *Looked) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Looked.ProtoReflect.Descriptor instead.
+func (*Looked) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Looked) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Looked) GetEphemeral() []*deploymentpb.EphemeralData {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return nil
+}
+
+func (x *Looked) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 type Disk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`  // of a directory in it
@@ -1480,7 +1619,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1631,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1644,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{19}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Disk) GetPath() string {
@@ -1543,6 +1682,7 @@ type Down struct {
 	//	*Down_Pong
 	//	*Down_Keep
 	//	*Down_ReportDisks
+	//	*Down_Look
 	Kind          isDown_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1550,7 +1690,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1702,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1715,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Down) GetKind() isDown_Kind {
@@ -1666,6 +1806,15 @@ func (x *Down) GetReportDisks() bool {
 	return false
 }
 
+func (x *Down) GetLook() *Look {
+	if x != nil {
+		if x, ok := x.Kind.(*Down_Look); ok {
+			return x.Look
+		}
+	}
+	return nil
+}
+
 type isDown_Kind interface {
 	isDown_Kind()
 }
@@ -1706,6 +1855,10 @@ type Down_ReportDisks struct {
 	ReportDisks bool `protobuf:"varint,20,opt,name=report_disks,json=reportDisks,proto3,oneof"` // runners of release 0.1 ignore it
 }
 
+type Down_Look struct {
+	Look *Look `protobuf:"bytes,1020,opt,name=look,proto3,oneof"`
+}
+
 func (*Down_Welcome) isDown_Kind() {}
 
 func (*Down_Assign) isDown_Kind() {}
@@ -1724,6 +1877,8 @@ func (*Down_Keep) isDown_Kind() {}
 
 func (*Down_ReportDisks) isDown_Kind() {}
 
+func (*Down_Look) isDown_Kind() {}
+
 // Keep asks a runner to serve one connection to a repository with backups, see waypoint.volume.VolumeService.Accept.
 type Keep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1736,7 +1891,7 @@ type Keep struct {
 
 func (x *Keep) Reset() {
 	*x = Keep{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1903,7 @@ func (x *Keep) String() string {
 func (*Keep) ProtoMessage() {}
 
 func (x *Keep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1916,7 @@ func (x *Keep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keep.ProtoReflect.Descriptor instead.
 func (*Keep) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Keep) GetTicket() string {
@@ -1796,7 +1951,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1963,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1976,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Welcome) GetNodeId() string {
@@ -1855,7 +2010,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2022,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2035,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Resume) GetFence() *deploymentpb.Fence {
@@ -1907,13 +2062,14 @@ type Assign struct {
 	Registration     *Registration          `protobuf:"bytes,6,opt,name=registration,proto3" json:"registration,omitempty"`                                                                                                           // nodes of release 0.1 send none
 	Files            *projectpb.Files       `protobuf:"bytes,7,opt,name=files,proto3" json:"files,omitempty"`                                                                                                                         // the project's stored files, if they have the version that the job names
 	IsTemplate       bool                   `protobuf:"varint,8,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"`                                                                                            // see waypoint.project.StoredFiles
+	AddedFiles       *projectpb.Files       `protobuf:"bytes,1020,opt,name=added_files,json=addedFiles,proto3" json:"added_files,omitempty"`                                                                                          // see waypoint.project.Project; only together with git
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2081,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2094,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{24}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Assign) GetJob() *jobpb.Job {
@@ -1997,6 +2153,13 @@ func (x *Assign) GetIsTemplate() bool {
 	return false
 }
 
+func (x *Assign) GetAddedFiles() *projectpb.Files {
+	if x != nil {
+		return x.AddedFiles
+	}
+	return nil
+}
+
 // Registration is what the cluster knows of a job's project when it assigns the job.
 type Registration struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
@@ -2030,13 +2193,15 @@ type Registration struct {
 	RecordsDefaults     bool                   `protobuf:"varint,800,opt,name=records_defaults,json=recordsDefaults,proto3" json:"records_defaults,omitempty"`             // false: some server has a release before 0.4, so all apps are legacy apps
 	LegacyApps          []string               `protobuf:"bytes,801,rep,name=legacy_apps,json=legacyApps,proto3" json:"legacy_apps,omitempty"`                             // see waypoint.project.App.current_defaults
 	GuardsUpdates       bool                   `protobuf:"varint,1010,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`                  // see waypoint.project.ApplyProjectRequest
+	ProposesFiles       bool                   `protobuf:"varint,1020,opt,name=proposes_files,json=proposesFiles,proto3" json:"proposes_files,omitempty"`                  // the job detects the project's added files, and stores them
+	Protection          *projectpb.Protection  `protobuf:"bytes,1021,opt,name=protection,proto3" json:"protection,omitempty"`                                              // nodes before release 0.6 send none
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Registration) Reset() {
 	*x = Registration{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2213,7 @@ func (x *Registration) String() string {
 func (*Registration) ProtoMessage() {}
 
 func (x *Registration) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2226,7 @@ func (x *Registration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registration.ProtoReflect.Descriptor instead.
 func (*Registration) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{25}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Registration) GetApps() []string {
@@ -2274,6 +2439,20 @@ func (x *Registration) GetGuardsUpdates() bool {
 	return false
 }
 
+func (x *Registration) GetProposesFiles() bool {
+	if x != nil {
+		return x.ProposesFiles
+	}
+	return false
+}
+
+func (x *Registration) GetProtection() *projectpb.Protection {
+	if x != nil {
+		return x.Protection
+	}
+	return nil
+}
+
 // Isolation has what a job needs to keep a fork or a preview apart from the other workspaces of its project.
 type Isolation struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -2287,7 +2466,7 @@ type Isolation struct {
 
 func (x *Isolation) Reset() {
 	*x = Isolation{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2478,7 @@ func (x *Isolation) String() string {
 func (*Isolation) ProtoMessage() {}
 
 func (x *Isolation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2491,7 @@ func (x *Isolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Isolation.ProtoReflect.Descriptor instead.
 func (*Isolation) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Isolation) GetSources() []string {
@@ -2354,7 +2533,7 @@ type Deployed struct {
 
 func (x *Deployed) Reset() {
 	*x = Deployed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2545,7 @@ func (x *Deployed) String() string {
 func (*Deployed) ProtoMessage() {}
 
 func (x *Deployed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2558,7 @@ func (x *Deployed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployed.ProtoReflect.Descriptor instead.
 func (*Deployed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Deployed) GetApps() []*DeployedApp {
@@ -2408,7 +2587,7 @@ type DeployedApp struct {
 
 func (x *DeployedApp) Reset() {
 	*x = DeployedApp{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2599,7 @@ func (x *DeployedApp) String() string {
 func (*DeployedApp) ProtoMessage() {}
 
 func (x *DeployedApp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2612,7 @@ func (x *DeployedApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployedApp.ProtoReflect.Descriptor instead.
 func (*DeployedApp) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeployedApp) GetName() string {
@@ -2467,7 +2646,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2658,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2671,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Cancel) GetFence() *deploymentpb.Fence {
@@ -2520,7 +2699,7 @@ type Renewed struct {
 
 func (x *Renewed) Reset() {
 	*x = Renewed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2711,7 @@ func (x *Renewed) String() string {
 func (*Renewed) ProtoMessage() {}
 
 func (x *Renewed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2724,7 @@ func (x *Renewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
 func (*Renewed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{30}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Renewed) GetId() uint64 {
@@ -2579,7 +2758,7 @@ type Finished struct {
 
 func (x *Finished) Reset() {
 	*x = Finished{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2770,7 @@ func (x *Finished) String() string {
 func (*Finished) ProtoMessage() {}
 
 func (x *Finished) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2783,7 @@ func (x *Finished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finished.ProtoReflect.Descriptor instead.
 func (*Finished) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{31}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Finished) GetFence() *deploymentpb.Fence {
@@ -2631,7 +2810,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2822,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2835,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{32}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Move) GetReason() string {
@@ -2738,7 +2917,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"i\n" +
 	"\fListResponse\x121\n" +
 	"\arunners\x18\x01 \x03(\v2\x17.waypoint.runner.RunnerR\arunners\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfe\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb2\x03\n" +
 	"\x02Up\x12.\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.waypoint.runner.HelloH\x00R\x05hello\x121\n" +
 	"\x06output\x18\x02 \x01(\v2\x17.waypoint.runner.OutputH\x00R\x06output\x12.\n" +
@@ -2747,7 +2926,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06finish\x18\x05 \x01(\v2\x17.waypoint.runner.FinishH\x00R\x06finish\x12\x14\n" +
 	"\x04ping\x18\x06 \x01(\bH\x00R\x04ping\x124\n" +
 	"\agoodbye\x18\a \x01(\v2\x18.waypoint.runner.GoodbyeH\x00R\agoodbye\x12.\n" +
-	"\x05disks\x18\x14 \x01(\v2\x16.waypoint.runner.DisksH\x00R\x05disksB\x06\n" +
+	"\x05disks\x18\x14 \x01(\v2\x16.waypoint.runner.DisksH\x00R\x05disks\x122\n" +
+	"\x06looked\x18\xfc\a \x01(\v2\x17.waypoint.runner.LookedH\x00R\x06lookedB\x06\n" +
 	"\x04kind\"j\n" +
 	"\x05Hello\x12/\n" +
 	"\x06runner\x18\x01 \x01(\v2\x17.waypoint.runner.RunnerR\x06runner\x120\n" +
@@ -2775,14 +2955,24 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12,\n" +
 	"\x06report\x18\a \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
 	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\"\t\n" +
-	"\aGoodbye\"N\n" +
+	"\aGoodbye\"\x97\x01\n" +
 	"\x05Disks\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x121\n" +
-	"\x05disks\x18\x02 \x03(\v2\x15.waypoint.runner.DiskB\x04\x80\xe1\x18\bR\x05disks\"B\n" +
+	"\x05disks\x18\x02 \x03(\v2\x15.waypoint.runner.DiskB\x04\x80\xe1\x18\bR\x05disks\x12G\n" +
+	"\tephemeral\x18\xfc\a \x03(\v2\".waypoint.deployment.EphemeralDataB\x04\x80\xe1\x18@R\tephemeral\"D\n" +
+	"\x04Look\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
+	"\x0edeployment_ids\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x10R\rdeploymentIds\"\x80\x01\n" +
+	"\x06Looked\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12F\n" +
+	"\tephemeral\x18\x02 \x03(\v2\".waypoint.deployment.EphemeralDataB\x04\x80\xe1\x18@R\tephemeral\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x01(\bR\n" +
+	"incomplete\"B\n" +
 	"\x04Disk\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
-	"\x04free\x18\x03 \x01(\x04R\x04free\"\xae\x03\n" +
+	"\x04free\x18\x03 \x01(\x04R\x04free\"\xdc\x03\n" +
 	"\x04Down\x124\n" +
 	"\awelcome\x18\x01 \x01(\v2\x18.waypoint.runner.WelcomeH\x00R\awelcome\x121\n" +
 	"\x06assign\x18\x02 \x01(\v2\x17.waypoint.runner.AssignH\x00R\x06assign\x121\n" +
@@ -2792,7 +2982,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x04move\x18\x06 \x01(\v2\x15.waypoint.runner.MoveH\x00R\x04move\x12\x14\n" +
 	"\x04pong\x18\a \x01(\bH\x00R\x04pong\x12+\n" +
 	"\x04keep\x18\b \x01(\v2\x15.waypoint.runner.KeepH\x00R\x04keep\x12#\n" +
-	"\freport_disks\x18\x14 \x01(\bH\x00R\vreportDisksB\x06\n" +
+	"\freport_disks\x18\x14 \x01(\bH\x00R\vreportDisks\x12,\n" +
+	"\x04look\x18\xfc\a \x01(\v2\x15.waypoint.runner.LookH\x00R\x04lookB\x06\n" +
 	"\x04kind\"p\n" +
 	"\x04Keep\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\tR\x06ticket\x12\x1e\n" +
@@ -2806,7 +2997,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06resume\x18\x03 \x03(\v2\x17.waypoint.runner.ResumeR\x06resume\"_\n" +
 	"\x06Resume\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12#\n" +
-	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\xd0\x03\n" +
+	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\x8b\x04\n" +
 	"\x06Assign\x12#\n" +
 	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job\x12/\n" +
 	"\x05lease\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12Z\n" +
@@ -2816,11 +3007,12 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x12-\n" +
 	"\x05files\x18\a \x01(\v2\x17.waypoint.project.FilesR\x05files\x12\x1f\n" +
 	"\vis_template\x18\b \x01(\bR\n" +
-	"isTemplate\x1aC\n" +
+	"isTemplate\x129\n" +
+	"\vadded_files\x18\xfc\a \x01(\v2\x17.waypoint.project.FilesR\n" +
+	"addedFiles\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\n" +
-	"\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\v\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2856,7 +3048,11 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x10records_defaults\x18\xa0\x06 \x01(\bR\x0frecordsDefaults\x12 \n" +
 	"\vlegacy_apps\x18\xa1\x06 \x03(\tR\n" +
 	"legacyApps\x12&\n" +
-	"\x0eguards_updates\x18\xf2\a \x01(\bR\rguardsUpdates\"\x9e\x01\n" +
+	"\x0eguards_updates\x18\xf2\a \x01(\bR\rguardsUpdates\x12&\n" +
+	"\x0eproposes_files\x18\xfc\a \x01(\bR\rproposesFiles\x12=\n" +
+	"\n" +
+	"protection\x18\xfd\a \x01(\v2\x1c.waypoint.project.ProtectionR\n" +
+	"protection\"\x9e\x01\n" +
 	"\tIsolation\x12\x18\n" +
 	"\asources\x18\x01 \x03(\tR\asources\x12)\n" +
 	"\x10source_variables\x18\x02 \x03(\tR\x0fsourceVariables\x12'\n" +
@@ -2917,77 +3113,81 @@ func file_api_runnerpb_runner_proto_rawDescGZIP() []byte {
 }
 
 var file_api_runnerpb_runner_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_api_runnerpb_runner_proto_goTypes = []any{
-	(State)(0),                    // 0: waypoint.runner.State
-	(SwarmRole)(0),                // 1: waypoint.runner.SwarmRole
-	(*Runner)(nil),                // 2: waypoint.runner.Runner
-	(*ServiceReport)(nil),         // 3: waypoint.runner.ServiceReport
-	(*FixedServers)(nil),          // 4: waypoint.runner.FixedServers
-	(*Swarm)(nil),                 // 5: waypoint.runner.Swarm
-	(*GetSwarmRequest)(nil),       // 6: waypoint.runner.GetSwarmRequest
-	(*GetSwarmResponse)(nil),      // 7: waypoint.runner.GetSwarmResponse
-	(*SetSwarmRequest)(nil),       // 8: waypoint.runner.SetSwarmRequest
-	(*SetSwarmResponse)(nil),      // 9: waypoint.runner.SetSwarmResponse
-	(*ListRequest)(nil),           // 10: waypoint.runner.ListRequest
-	(*ListResponse)(nil),          // 11: waypoint.runner.ListResponse
-	(*Up)(nil),                    // 12: waypoint.runner.Up
-	(*Hello)(nil),                 // 13: waypoint.runner.Hello
-	(*Work)(nil),                  // 14: waypoint.runner.Work
-	(*Output)(nil),                // 15: waypoint.runner.Output
-	(*Renew)(nil),                 // 16: waypoint.runner.Renew
-	(*Stage)(nil),                 // 17: waypoint.runner.Stage
-	(*Finish)(nil),                // 18: waypoint.runner.Finish
-	(*Goodbye)(nil),               // 19: waypoint.runner.Goodbye
-	(*Disks)(nil),                 // 20: waypoint.runner.Disks
-	(*Disk)(nil),                  // 21: waypoint.runner.Disk
-	(*Down)(nil),                  // 22: waypoint.runner.Down
-	(*Keep)(nil),                  // 23: waypoint.runner.Keep
-	(*Welcome)(nil),               // 24: waypoint.runner.Welcome
-	(*Resume)(nil),                // 25: waypoint.runner.Resume
-	(*Assign)(nil),                // 26: waypoint.runner.Assign
-	(*Registration)(nil),          // 27: waypoint.runner.Registration
-	(*Isolation)(nil),             // 28: waypoint.runner.Isolation
-	(*Deployed)(nil),              // 29: waypoint.runner.Deployed
-	(*DeployedApp)(nil),           // 30: waypoint.runner.DeployedApp
-	(*Cancel)(nil),                // 31: waypoint.runner.Cancel
-	(*Renewed)(nil),               // 32: waypoint.runner.Renewed
-	(*Finished)(nil),              // 33: waypoint.runner.Finished
-	(*Move)(nil),                  // 34: waypoint.runner.Move
-	nil,                           // 35: waypoint.runner.Runner.LabelsEntry
-	nil,                           // 36: waypoint.runner.Assign.ProjectVariablesEntry
-	(*versionpb.Build)(nil),       // 37: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 39: waypoint.deployment.Fence
-	(*machinepb.Labels)(nil),      // 40: waypoint.machine.Labels
-	(*jobpb.Stage)(nil),           // 41: waypoint.job.Stage
-	(jobpb.State)(0),              // 42: waypoint.job.State
-	(*jobpb.Report)(nil),          // 43: waypoint.job.Report
-	(*jobpb.Job)(nil),             // 44: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 45: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 46: waypoint.git.Source
-	(*projectpb.Files)(nil),       // 47: waypoint.project.Files
-	(*deploymentpb.Volume)(nil),   // 48: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),             // 49: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil), // 50: waypoint.project.Predecessor
-	(*projectpb.Allowances)(nil),  // 51: waypoint.project.Allowances
-	(*previewpb.Preview)(nil),     // 52: waypoint.preview.Preview
-	(*previewpb.Settings)(nil),    // 53: waypoint.preview.Settings
-	(*projectpb.Fork)(nil),        // 54: waypoint.project.Fork
+	(State)(0),                         // 0: waypoint.runner.State
+	(SwarmRole)(0),                     // 1: waypoint.runner.SwarmRole
+	(*Runner)(nil),                     // 2: waypoint.runner.Runner
+	(*ServiceReport)(nil),              // 3: waypoint.runner.ServiceReport
+	(*FixedServers)(nil),               // 4: waypoint.runner.FixedServers
+	(*Swarm)(nil),                      // 5: waypoint.runner.Swarm
+	(*GetSwarmRequest)(nil),            // 6: waypoint.runner.GetSwarmRequest
+	(*GetSwarmResponse)(nil),           // 7: waypoint.runner.GetSwarmResponse
+	(*SetSwarmRequest)(nil),            // 8: waypoint.runner.SetSwarmRequest
+	(*SetSwarmResponse)(nil),           // 9: waypoint.runner.SetSwarmResponse
+	(*ListRequest)(nil),                // 10: waypoint.runner.ListRequest
+	(*ListResponse)(nil),               // 11: waypoint.runner.ListResponse
+	(*Up)(nil),                         // 12: waypoint.runner.Up
+	(*Hello)(nil),                      // 13: waypoint.runner.Hello
+	(*Work)(nil),                       // 14: waypoint.runner.Work
+	(*Output)(nil),                     // 15: waypoint.runner.Output
+	(*Renew)(nil),                      // 16: waypoint.runner.Renew
+	(*Stage)(nil),                      // 17: waypoint.runner.Stage
+	(*Finish)(nil),                     // 18: waypoint.runner.Finish
+	(*Goodbye)(nil),                    // 19: waypoint.runner.Goodbye
+	(*Disks)(nil),                      // 20: waypoint.runner.Disks
+	(*Look)(nil),                       // 21: waypoint.runner.Look
+	(*Looked)(nil),                     // 22: waypoint.runner.Looked
+	(*Disk)(nil),                       // 23: waypoint.runner.Disk
+	(*Down)(nil),                       // 24: waypoint.runner.Down
+	(*Keep)(nil),                       // 25: waypoint.runner.Keep
+	(*Welcome)(nil),                    // 26: waypoint.runner.Welcome
+	(*Resume)(nil),                     // 27: waypoint.runner.Resume
+	(*Assign)(nil),                     // 28: waypoint.runner.Assign
+	(*Registration)(nil),               // 29: waypoint.runner.Registration
+	(*Isolation)(nil),                  // 30: waypoint.runner.Isolation
+	(*Deployed)(nil),                   // 31: waypoint.runner.Deployed
+	(*DeployedApp)(nil),                // 32: waypoint.runner.DeployedApp
+	(*Cancel)(nil),                     // 33: waypoint.runner.Cancel
+	(*Renewed)(nil),                    // 34: waypoint.runner.Renewed
+	(*Finished)(nil),                   // 35: waypoint.runner.Finished
+	(*Move)(nil),                       // 36: waypoint.runner.Move
+	nil,                                // 37: waypoint.runner.Runner.LabelsEntry
+	nil,                                // 38: waypoint.runner.Assign.ProjectVariablesEntry
+	(*versionpb.Build)(nil),            // 39: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil),      // 40: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),         // 41: waypoint.deployment.Fence
+	(*machinepb.Labels)(nil),           // 42: waypoint.machine.Labels
+	(*jobpb.Stage)(nil),                // 43: waypoint.job.Stage
+	(jobpb.State)(0),                   // 44: waypoint.job.State
+	(*jobpb.Report)(nil),               // 45: waypoint.job.Report
+	(*deploymentpb.EphemeralData)(nil), // 46: waypoint.deployment.EphemeralData
+	(*jobpb.Job)(nil),                  // 47: waypoint.job.Job
+	(*durationpb.Duration)(nil),        // 48: google.protobuf.Duration
+	(*gitpb.Source)(nil),               // 49: waypoint.git.Source
+	(*projectpb.Files)(nil),            // 50: waypoint.project.Files
+	(*deploymentpb.Volume)(nil),        // 51: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),                  // 52: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil),      // 53: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),       // 54: waypoint.project.Allowances
+	(*previewpb.Preview)(nil),          // 55: waypoint.preview.Preview
+	(*previewpb.Settings)(nil),         // 56: waypoint.preview.Settings
+	(*projectpb.Fork)(nil),             // 57: waypoint.project.Fork
+	(*projectpb.Protection)(nil),       // 58: waypoint.project.Protection
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
-	35, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
+	37, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
 	0,  // 1: waypoint.runner.Runner.state:type_name -> waypoint.runner.State
-	37, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
-	38, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
-	38, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
+	39, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
+	40, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
+	40, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
 	3,  // 6: waypoint.runner.Runner.services:type_name -> waypoint.runner.ServiceReport
 	4,  // 7: waypoint.runner.ServiceReport.fixed_servers:type_name -> waypoint.runner.FixedServers
-	39, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	41, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	5,  // 9: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	40, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
-	39, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	42, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
+	41, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	5,  // 12: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
 	2,  // 13: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
 	13, // 14: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
@@ -2997,60 +3197,66 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	18, // 18: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
 	19, // 19: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
 	20, // 20: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
-	2,  // 21: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
-	14, // 22: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	39, // 23: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	39, // 24: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	39, // 25: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	39, // 26: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	41, // 27: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	39, // 28: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	42, // 29: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	43, // 30: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
-	21, // 31: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
-	24, // 32: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
-	26, // 33: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	31, // 34: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	32, // 35: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	33, // 36: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	34, // 37: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
-	23, // 38: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	39, // 39: waypoint.runner.Keep.fence:type_name -> waypoint.deployment.Fence
-	25, // 40: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	39, // 41: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	44, // 42: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	45, // 43: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	36, // 44: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	46, // 45: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	27, // 46: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	47, // 47: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
-	48, // 48: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	49, // 49: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	50, // 50: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	29, // 51: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	51, // 52: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	28, // 53: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
-	52, // 54: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	53, // 55: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
-	54, // 56: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	30, // 57: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	39, // 58: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	39, // 59: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	39, // 60: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	39, // 61: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	10, // 62: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	6,  // 63: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	8,  // 64: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	12, // 65: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	11, // 66: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	7,  // 67: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	9,  // 68: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	22, // 69: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	66, // [66:70] is the sub-list for method output_type
-	62, // [62:66] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	22, // 21: waypoint.runner.Up.looked:type_name -> waypoint.runner.Looked
+	2,  // 22: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
+	14, // 23: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
+	41, // 24: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	41, // 25: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	41, // 26: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	41, // 27: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	43, // 28: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	41, // 29: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	44, // 30: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	45, // 31: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
+	23, // 32: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
+	46, // 33: waypoint.runner.Disks.ephemeral:type_name -> waypoint.deployment.EphemeralData
+	46, // 34: waypoint.runner.Looked.ephemeral:type_name -> waypoint.deployment.EphemeralData
+	26, // 35: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
+	28, // 36: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
+	33, // 37: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	34, // 38: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	35, // 39: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	36, // 40: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	25, // 41: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
+	21, // 42: waypoint.runner.Down.look:type_name -> waypoint.runner.Look
+	41, // 43: waypoint.runner.Keep.fence:type_name -> waypoint.deployment.Fence
+	27, // 44: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	41, // 45: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	47, // 46: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	48, // 47: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	38, // 48: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	49, // 49: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	29, // 50: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	50, // 51: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	50, // 52: waypoint.runner.Assign.added_files:type_name -> waypoint.project.Files
+	51, // 53: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	52, // 54: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	53, // 55: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	31, // 56: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	54, // 57: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	30, // 58: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
+	55, // 59: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	56, // 60: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	57, // 61: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	58, // 62: waypoint.runner.Registration.protection:type_name -> waypoint.project.Protection
+	32, // 63: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	41, // 64: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	41, // 65: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	41, // 66: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	41, // 67: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	10, // 68: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	6,  // 69: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	8,  // 70: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	12, // 71: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	11, // 72: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	7,  // 73: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	9,  // 74: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	24, // 75: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	72, // [72:76] is the sub-list for method output_type
+	68, // [68:72] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
@@ -3067,8 +3273,9 @@ func file_api_runnerpb_runner_proto_init() {
 		(*Up_Ping)(nil),
 		(*Up_Goodbye)(nil),
 		(*Up_Disks)(nil),
+		(*Up_Looked)(nil),
 	}
-	file_api_runnerpb_runner_proto_msgTypes[20].OneofWrappers = []any{
+	file_api_runnerpb_runner_proto_msgTypes[22].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
 		(*Down_Assign)(nil),
 		(*Down_Cancel)(nil),
@@ -3078,6 +3285,7 @@ func file_api_runnerpb_runner_proto_init() {
 		(*Down_Pong)(nil),
 		(*Down_Keep)(nil),
 		(*Down_ReportDisks)(nil),
+		(*Down_Look)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3085,7 +3293,7 @@ func file_api_runnerpb_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_runnerpb_runner_proto_rawDesc), len(file_api_runnerpb_runner_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
