@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"waypoint/errs"
+	"waypoint/internal/filekind"
 )
 
 // This file plans single files, which are either data or configuration.
@@ -26,7 +27,7 @@ const (
 // placeFile gives a file with data a volume of its own. Any other file is copied to the project's directory.
 func (p *planner) placeFile(ctx context.Context, o *origin) (at place, err error) {
 	isWritable := !o.writableSince.IsZero()
-	seemsWritten := o.changed.After(o.writableSince) || databaseName.MatchString(o.path) || o.bytes > maxWritable
+	seemsWritten := o.changed.After(o.writableSince) || filekind.IsDatabase(o.path) || o.bytes > maxWritable
 	isData := o.isTaken || o.bytes >= maxFile || (isWritable && seemsWritten)
 	if !isData {
 		file, err := p.site.readFile(ctx, o.path)

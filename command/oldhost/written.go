@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"waypoint/internal/filekind"
 )
 
 // This file plans the files that containers have written outside of their mounts.
@@ -19,25 +21,8 @@ import (
 // startup is how long the scripts of a starting container are taken to write its settings.
 const startup = time.Minute
 
-var (
-	databaseName = regexp.MustCompile(`(?i)\.(db3?|sqlite3?|rdb|aof|bolt|duckdb|kdbx)(-wal|-journal)?$`)
-	cachePath    = regexp.MustCompile(`^/(dev|run|var/(run|lock|cache|lib/apt/lists))/|/(\.cache|\.npm|__pycache__)/`)
-	scratchPath  = regexp.MustCompile(`^/(tmp|var/(tmp|log|lib/php/sessions))/|/cache/|` +
-		`\.(pid|log|sock)$|/\.\w+_history$|/sbin/docker-init$`)
-	settingsPath = regexp.MustCompile(`^(/usr/local)?/etc/`)
-	// listedFile matches a line of "tar --list --verbose": type, size, time, and the name with a link's target.
-	listedFile = regexp.MustCompile(`^(.)\S+ \S+ +([\d,]+) (\S+ \S+) +(.*)$`)
-)
-
-// isScratch reports whether the path of a file says that no app counts on keeping it.
-func isScratch(name string) bool {
-	return cachePath.MatchString(name) || (scratchPath.MatchString(name) && !databaseName.MatchString(name))
-}
-
-// isWithin reports whether an absolute path is a directory or in it.
-func isWithin(dir, name string) bool {
-	return name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/")
-}
+// listedFile matches a line of "tar --list --verbose": type, size, time, and the name with a link's target.
+var listedFile = regexp.MustCompile(`^(.)\S+ \S+ +([\d,]+) (\S+ \S+) +(.*)$`)
 
 // lines calls each for the lines that a script prints.
 func (s Site) lines(ctx context.Context, each func(string), script string, args ...string) error {
@@ -67,7 +52,7 @@ func ownFiles(c container, changes map[string]bool) []string {
 	files := maps.Clone(changes)
 	for name := range changes {
 		delete(files, path.Dir(name))
-		if slices.ContainsFunc(c.Mounts, func(m mount) bool { return isWithin(m.Destination, name) }) {
+		if slices.ContainsFunc(c.Mounts, func(m mount) bool { return filekind.IsWithin(m.Destination, name) }) {
 			delete(files, name)
 		}
 	}
@@ -108,7 +93,7 @@ func (s Site) describeFiles(ctx context.Context, c container, paths map[string]b
 // isFromStartup reports whether a file has settings that a container has written when it started.
 func (c container) isFromStartup(name string, info fileInfo) bool {
 	isEarly := info.changed.Sub(c.Created).Abs() < startup || info.changed.Sub(c.State.StartedAt).Abs() < startup
-	return isEarly && settingsPath.MatchString(name) && !databaseName.MatchString(name)
+	return isEarly && filekind.IsSettings(name)
 }
 
 // chosenPaths returns the paths in a service's container that the user has taken or left.
@@ -122,10 +107,6 @@ func (c Choices) chosenPaths(service string) (paths []string) {
 	return paths
 }
 
-func isWithinAny(dirs []string, name string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return isWithin(dir, name) })
-}
-
 // planWritten accounts for what a container has written, and returns the mounts for the paths that the user takes.
 func (p *planner) planWritten(ctx context.Context, c container) (mounts []any, err error) {
 	chosen := p.choices.chosenPaths(c.service())
@@ -135,7 +116,7 @@ func (p *planner) planWritten(ctx context.Context, c container) (mounts []any, e
 	changes, err := p.site.changes(ctx, c)
 	files := ownFiles(c, changes)
 	var infos map[string]fileInfo
-	needsInfos := len(chosen) > 0 || slices.ContainsFunc(files, func(name string) bool { return !isScratch(name) })
+	needsInfos := len(chosen) > 0 || slices.ContainsFunc(files, func(name string) bool { return !filekind.IsScratch(name) })
 	if err == nil && needsInfos {
 		infos, err = p.site.describeFiles(ctx, c, changes)
 	}
@@ -150,7 +131,7 @@ func (p *planner) planWritten(ctx context.Context, c container) (mounts []any, e
 			mounts = append(mounts, p.takeWritten(c, name, infos[name], item))
 		}
 	}
-	files = slices.DeleteFunc(files, func(name string) bool { return isWithinAny(chosen, name) })
+	files = slices.DeleteFunc(files, func(name string) bool { return filekind.IsWithinAny(chosen, name) })
 	p.accountUndecided(c, files, infos)
 	return mounts, nil
 }
@@ -158,7 +139,7 @@ func (p *planner) planWritten(ctx context.Context, c container) (mounts []any, e
 func writtenItem(c container, dir string, infos map[string]fileInfo) Item {
 	item := newItem(KindFiles, c.service(), dir)
 	for name, info := range infos {
-		if isWithin(dir, name) {
+		if filekind.IsWithin(dir, name) {
 			item.Bytes += info.bytes
 		}
 	}
@@ -183,7 +164,7 @@ func (p *planner) accountUndecided(c container, files []string, infos map[string
 	var data, rest []string
 	for _, name := range files {
 		info, isKnown := infos[name]
-		if isScratch(name) || (isKnown && info.bytes == 0) || c.isFromStartup(name, info) {
+		if filekind.IsScratch(name) || (isKnown && info.bytes == 0) || c.isFromStartup(name, info) {
 			rest = append(rest, name)
 		} else {
 			data = append(data, name)
@@ -238,7 +219,7 @@ func (p *planner) recheckWritten(ctx context.Context, c container, planned map[s
 	}
 	chosen := p.choices.chosenPaths(c.service())
 	for _, name := range ownFiles(c, changes) {
-		if !planned[name] && !isScratch(name) && !isScratch(name+"/") && !isWithinAny(chosen, name) {
+		if !planned[name] && !filekind.IsScratch(name) && !filekind.IsScratch(name+"/") && !filekind.IsWithinAny(chosen, name) {
 			return errOutdated(name + " of " + c.service())
 		}
 	}

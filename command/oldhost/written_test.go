@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"waypoint/internal/filekind"
 )
 
 func TestOnlyScratchFilesAreLeftByName(t *testing.T) {
@@ -11,8 +13,8 @@ func TestOnlyScratchFilesAreLeftByName(t *testing.T) {
 		"/tmp/sess_1": true, "/run/apache2/apache2.pid": true, "/app/__pycache__/a.pyc": true, "/var/cache/man/index.db": true,
 		"/tmp/shop.sqlite3": false, "/app/uploads/a.jpg": false, "/tmpdata/a": false, "/root/.config/app/key": false,
 	} {
-		if isScratch(name) != want {
-			t.Errorf("isScratch(%s) is not %t", name, want)
+		if filekind.IsScratch(name) != want {
+			t.Errorf("filekind.IsScratch(%s) is not %t", name, want)
 		}
 	}
 }
@@ -31,10 +33,10 @@ func TestEachWrittenFileIsInOneGroup(t *testing.T) {
 		for _, name := range files {
 			count := 0
 			for dir, members := range groups {
-				if isWithin(dir, name) != slices.Contains(members, name) {
+				if filekind.IsWithin(dir, name) != slices.Contains(members, name) {
 					t.Fatalf("group %s is wrong about %s: %q", dir, name, members)
 				}
-				if isWithin(dir, name) {
+				if filekind.IsWithin(dir, name) {
 					count++
 				}
 			}
