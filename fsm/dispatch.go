@@ -87,6 +87,7 @@ func addAppKinds(k kinds) {
 	add(k, 1, deploymentFinish, aboutDeployment)
 	add(k, 1, deploymentDestroy, aboutDeployment)
 	add(k, 1, deploymentRestart, aboutDeployment)
+	add(k, nodeVersion8, consoleLease, aboutDeployment)
 	add(k, 1, deploymentScale, aboutDeployment)
 	add(k, nodeVersion6, recipePut, aboutDeployment)
 	add(k, nodeVersion5, deploymentsSleep, aboutCluster)

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"waypoint/api/commandpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -10,6 +12,16 @@ import (
 func applyFiles(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
 	if !o.active(nodeVersion5) {
 		return nil
+	}
+	isAdded := o.active(nodeVersion8) && row.GetSource().GetAutoInit() && slices.Contains(c.GetFiles().GetNames(), "waypoint.hcl")
+	if err := checkJobChangesFiles(o, c, isAdded); err != nil {
+		return err
+	}
+	if c.GetDeleteFiles() || row.GetSource() == nil {
+		row.AddedFiles = nil
+	}
+	if isAdded {
+		return addFiles(o, row, c)
 	}
 	// A template gets other passwords and volumes than a plain Compose file, so an edit must not change the kind.
 	isTemplate := len(o.ProjectCounters(row.GetName())) == 0
@@ -29,9 +41,39 @@ func applyFiles(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error 
 		}
 	}
 	if row.GetFiles() != nil && row.GetSource() != nil {
-		return errs.New(errs.Conflict,
-			"project %q cannot have both a repository and stored files: remove one with -git=off or -file=off",
-			row.GetName())
+		return errBothOrigins(row)
 	}
 	return nil
+}
+
+// checkJobChangesFiles lets a job only propose added files, or withdraw its proposal.
+func checkJobChangesFiles(o *op, c *commandpb.ProjectApply, isAdded bool) error {
+	switch {
+	case o.caller.job == nil || !o.active(nodeVersion8) || (c.GetFiles() == nil && !c.GetDeleteFiles()):
+		return nil
+	case !o.ProposesFiles(o.caller.job) || (c.GetFiles() != nil && !isAdded):
+		return errs.New(errs.PermissionDenied, "only a user may change the stored files of a project that is deployed, or was edited")
+	}
+	return nil
+}
+
+// addFiles stores the files that jobs add to the commits of a project's repository.
+func addFiles(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
+	if row.GetFiles() != nil && !c.GetDeleteFiles() {
+		return errBothOrigins(row)
+	}
+	row.Files = nil
+	row.AddedFiles = &projectpb.StoredFiles{
+		Names:      c.GetFiles().GetNames(),
+		Sealed:     c.GetFiles().GetSealed(),
+		Version:    row.GetVersion() + 1,
+		UpdatedAt:  o.now,
+		IsProposal: o.caller.job != nil,
+	}
+	return nil
+}
+
+func errBothOrigins(row *projectpb.Project) error {
+	return errs.New(errs.Conflict,
+		"project %q cannot have both a repository and stored files: remove one with -git=off or -file=off", row.GetName())
 }

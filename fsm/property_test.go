@@ -369,7 +369,9 @@ func (d drawer) scope() *configpb.Scope {
 }
 
 func (d drawer) operation() proto.Message {
-	switch rapid.IntRange(0, 11).Draw(d.T, "operation") {
+	switch rapid.IntRange(0, 12).Draw(d.T, "operation") {
+	case 12:
+		return &commandpb.ConsoleLease{Id: d.id("d"), SessionId: d.id("s"), End: rapid.Bool().Draw(d.T, "end")}
 	case 11:
 		return &commandpb.RecipePut{Id: d.id("d"), Fence: d.fence(), Recipe: &recipepb.Recipe{Image: d.id("i"), Sealed: []byte(d.id("v"))}}
 	case 9:

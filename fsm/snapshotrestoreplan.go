@@ -170,7 +170,7 @@ func differences(a, b *projectpb.Project) string {
 	if !proto.Equal(a.GetSource(), b.GetSource()) {
 		parts = append(parts, "repository")
 	}
-	if !proto.Equal(a.GetFiles(), b.GetFiles()) {
+	if !proto.Equal(a.GetFiles(), b.GetFiles()) || !proto.Equal(a.GetAddedFiles(), b.GetAddedFiles()) {
 		parts = append(parts, "stored files")
 	}
 	if !slices.EqualFunc(a.GetApps(), b.GetApps(), func(a, b *projectpb.App) bool { return proto.Equal(a, b) }) {

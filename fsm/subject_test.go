@@ -61,7 +61,7 @@ func commandsAbout(id string) []proto.Message {
 	return []proto.Message{
 		&commandpb.BuildFinish{Id: id}, &commandpb.ReleaseFinish{Id: id}, &commandpb.JobCancel{Id: id}, &commandpb.HostnameDelete{Name: id},
 		&commandpb.DeploymentFinish{Id: id}, &commandpb.DeploymentDestroy{Id: id}, &commandpb.DeploymentRestart{Id: id}, &commandpb.DeploymentScale{Id: id},
-		&commandpb.InstanceUpdate{Id: id}, &commandpb.TokenRevoke{Id: id},
+		&commandpb.InstanceUpdate{Id: id}, &commandpb.TokenRevoke{Id: id}, &commandpb.ConsoleLease{Id: id},
 	}
 }
 

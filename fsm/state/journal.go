@@ -102,7 +102,7 @@ func IsBeingDeployed(tx *Tx, ref WorkspaceRef) bool {
 func unreleased(tx *Tx, job *jobpb.Job) []*deploymentpb.Deployment {
 	made := tx.DeploymentsOf(&deploymentpb.Fence{JobId: job.GetId(), Attempt: job.GetAttempt()})
 	runner := tx.Runner(job.GetRunnerId())
-	recordsStarts := tx.Meta().NodeVersion >= 8 && job.GetSpec().Deploys() && hasRelease(runner, "0.5")
+	recordsStarts := tx.Meta().NodeVersion >= 8 && job.GetSpec().Deploys() && HasRelease(runner, "0.5")
 	return slices.DeleteFunc(made, func(d *deploymentpb.Deployment) bool {
 		serving := tx.ServingDeployment(d.GetApp())
 		isGone := d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED

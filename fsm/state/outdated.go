@@ -151,4 +151,4 @@ func compareBuilds(image *outdatedpb.Image) (outdatedpb.State, string) {
 }
 
 // KnowsFollowedTags reports whether a runner keeps the newer tag to which an update has moved an app.
-func KnowsFollowedTags(runner *runnerpb.Runner) bool { return hasRelease(runner, "0.6") }
+func KnowsFollowedTags(runner *runnerpb.Runner) bool { return HasRelease(runner, "0.6") }

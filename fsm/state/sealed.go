@@ -126,23 +126,7 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 	case *databasepb.Database:
 		each(&row.Sealed, DatabaseAAD(row.GetId()))
 	case *projectpb.Project:
-		for _, v := range row.GetVariables() {
-			each(&v.Sealed, ProjectVariableAAD(row.GetName(), v.GetName()))
-		}
-		for _, v := range row.GetPreviewVariables() {
-			each(&v.Sealed, PreviewVariableAAD(row.GetName(), v.GetName()))
-		}
-		eachSealedOfBackups(row, each)
-		if files := row.GetFiles(); files != nil {
-			each(&files.Sealed, FilesAAD(row.GetName()))
-		}
-		if source := row.GetSource(); source != nil {
-			each(&source.Sealed, SourceAAD(row.GetName()))
-			each(&source.SealedWebhook, WebhookAAD(row.GetName()))
-		}
-		if host := row.GetSource().GetHost(); host != nil {
-			each(&host.SealedToken, HostTokenAAD(row.GetName()))
-		}
+		eachSealedOfProject(row, each)
 	case *projectpb.GeneratedSecret:
 		for _, v := range row.GetValues() {
 			each(&v.Sealed, GeneratedSecretAAD(row.GetProject(), row.GetWorkspace()))
@@ -166,5 +150,27 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		if credential := row.GetCredential(); credential != nil {
 			each(&credential.SealedSecret, JobCredentialAAD(row.GetId()))
 		}
+	}
+}
+
+func eachSealedOfProject(row *projectpb.Project, each func(sealed *[]byte, aad []byte)) {
+	for _, v := range row.GetVariables() {
+		each(&v.Sealed, ProjectVariableAAD(row.GetName(), v.GetName()))
+	}
+	for _, v := range row.GetPreviewVariables() {
+		each(&v.Sealed, PreviewVariableAAD(row.GetName(), v.GetName()))
+	}
+	eachSealedOfBackups(row, each)
+	for _, files := range []*projectpb.StoredFiles{row.GetFiles(), row.GetAddedFiles()} {
+		if files != nil {
+			each(&files.Sealed, FilesAAD(row.GetName()))
+		}
+	}
+	if source := row.GetSource(); source != nil {
+		each(&source.Sealed, SourceAAD(row.GetName()))
+		each(&source.SealedWebhook, WebhookAAD(row.GetName()))
+	}
+	if host := row.GetSource().GetHost(); host != nil {
+		each(&host.SealedToken, HostTokenAAD(row.GetName()))
 	}
 }

@@ -46,18 +46,18 @@ func eachSealedOfBackups(p *projectpb.Project, each func(sealed *[]byte, aad []b
 // Understands reports whether a runner's release can run a job.
 func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 	first := FirstRelease(spec)
-	return first == "0.1" || hasRelease(runner, first)
+	return first == "0.1" || HasRelease(runner, first)
 }
 
-// hasRelease reports whether a runner has a release such as "0.5", or a later one.
-func hasRelease(runner *runnerpb.Runner, release string) bool {
+// HasRelease reports whether a runner has a release such as "0.5", or a later one.
+func HasRelease(runner *runnerpb.Runner, release string) bool {
 	return protocol.CompareReleases(runner.GetBuild().GetRelease(), release+".0") >= 0
 }
 
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
-	case spec.OnlyRehearses(), spec.IsStep(), spec.GetFollow() != "":
+	case spec.OnlyRehearses(), spec.IsStep(), spec.GetFollow() != "", spec.GetForConsole():
 		return "0.6"
 	case spec.Redeploys(), spec.GetCheckpoint().GetSavesPresent(), len(spec.GetCheckpoint().GetPoint().GetJoins()) > 0:
 		return "0.6"

@@ -1,0 +1,34 @@
+package state
+
+import (
+	"slices"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+)
+
+// ProposesFiles reports whether a job may choose the added files of its project. The choice is final with the first
+// deployment, because other files could mount other volumes. No pull request and no limited token chooses for all
+// workspaces.
+func (tx *Tx) ProposesFiles(job *jobpb.Job) bool {
+	spec := job.GetSpec()
+	project := tx.Project(spec.GetProject())
+	isFromRepository := project.GetSource().GetAutoInit() && spec.GetSource().GetUrl() == project.GetSource().GetUrl()
+	isEdited := project.GetAddedFiles() != nil && !project.GetAddedFiles().GetIsProposal()
+	isTrusted := !job.GetLimited() && tx.Preview(spec.GetProject(), spec.GetWorkspace()) == nil
+	if tx.Meta().NodeVersion < 8 || !isFromRepository || spec.GetUploadId() != "" || isEdited || !isTrusted {
+		return false
+	}
+	hasDeployed := func(c *commandpb.Counters) bool { return c.GetDeployments() > 0 && !tx.IsPreview(c.GetApp()) }
+	return !slices.ContainsFunc(tx.ProjectCounters(spec.GetProject()), hasDeployed)
+}
+
+// Protection says how the cluster protects the data of its projects.
+func (tx *Tx) Protection() *projectpb.Protection {
+	return &projectpb.Protection{
+		HasBucket:    tx.BucketObstacle() == "",
+		Machines:     uint32(len(tx.Machines())),
+		VolumeCopies: tx.MachineSettings().GetVolumeCopies(),
+	}
+}
