@@ -120,7 +120,7 @@ func (p project) deployTwice(t *testing.T, dir string) {
 	for path, status := range p.statuses {
 		b.request(http.MethodGet, path, "", status)
 	}
-	waypoint("exec", "--", "test", "-d", p.static, "-a", "!", "-e", ".env", "-a", "!", "-e", "config/master.key")
+	waypoint("exec", "-app="+name, "--", "test", "-d", p.static, "-a", "!", "-e", ".env", "-a", "!", "-e", "config/master.key")
 }
 
 // browser visits an app through a proxy that terminates TLS. It sends back cookies, and the token against CSRF.

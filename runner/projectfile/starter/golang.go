@@ -26,7 +26,15 @@ func (s sources) mainPackages() (dirs []string) {
 
 func planGo(v *server) error {
 	v.findUploads()
-	v.findDatabases()
+	variable := v.src.value(`"((?:\w+_)?(?:POSTGRES|DATABASE|DB)_(?:URL|DSN))"`, v.src.code()...)
+	if variable != "" && v.src.mentions(`(?m)(lib/pq|jackc/pgx\S*|driver/postgres) \S+$`, "go.mod") {
+		v.addDatabase(postgres, variable)
+	} else {
+		v.findDatabases()
+	}
+	if !v.src.has("vendor/modules.txt") && !v.src.mentions(`=> *\.`, "go.mod") {
+		v.Install = []string{"COPY go.mod go.sum* ./", run("go mod download")}
+	}
 	programs := v.src.mainPackages()
 	servers := slices.DeleteFunc(slices.Clone(programs), func(dir string) bool {
 		return len(programs) > 1 && !slices.Contains([]string{".", "server", "web", "api", v.Name}, path.Base(dir))
@@ -34,7 +42,7 @@ func planGo(v *server) error {
 	if len(servers) != 1 {
 		return unsure("go.mod belongs to an app in Go with the programs " + strings.Join(programs, ", "))
 	}
-	v.Command = strings.TrimSuffix("./"+servers[0], "/.")
+	v.Program = strings.TrimSuffix("./"+servers[0], "/.")
 	v.findFixedPort(`(?:ListenAndServe\(|Listen\(|Run\(|Start\(|Addr: *)"[\w.]*:([1-9]\d{1,3})"`)
 	return nil
 }

@@ -2,71 +2,44 @@ package starter
 
 import (
 	"cmp"
-	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 
 	"waypoint/errs"
-	"waypoint/runner/projectfile"
 )
 
-// The lock files of the package managers.
-const (
-	npmLock  = "package-lock.json"
-	yarnLock = "yarn.lock"
-	pnpmLock = "pnpm-lock.yaml"
-)
-
-// scripts are the scripts of a package.json that say what kind of app it is.
-type scripts struct {
-	Start string `json:"start"`
-	Build string `json:"build"`
-}
-
-// startsServer reports whether the script "start" runs something other than a server for development.
-func (s scripts) startsServer() bool {
-	development := regexp.MustCompile(`(^|\s)(vite|parcel|react-scripts|vue-cli-service|astro)(\s|$)`)
-	return s.Start != "" && !development.MatchString(s.Start)
-}
-
-// scripts reads the package.json, if there is one.
-func (s sources) scripts() (scripts, error) {
-	if !s.has("package.json") {
-		return scripts{}, nil
-	}
-	text, err := s.read("package.json")
-	if err != nil {
-		return scripts{}, err
-	}
-	var manifest struct {
-		Scripts scripts `json:"scripts"`
-	}
-	if err := json.Unmarshal(text, &manifest); err != nil {
-		return scripts{}, errs.New(errs.Invalid, "package.json has a mistake: %w", err)
-	}
-	return manifest.Scripts, nil
-}
-
-// packageManager returns the command that installs the dependencies, and the program that runs scripts.
-func (s sources) packageManager() (install, program string) {
-	switch {
-	case s.has(pnpmLock):
-		return "corepack enable && pnpm install --frozen-lockfile", "pnpm"
-	case s.has(yarnLock):
-		return "corepack enable && yarn install", "yarn"
-	case s.has(npmLock):
-		return "npm ci", "npm"
-	}
-	return "npm install", "npm"
-}
-
-func (s sources) buildCommand() string {
-	install, program := s.packageManager()
-	return install + " && " + program + " run build"
-}
+const prismaSchema = "prisma/schema.prisma"
 
 func findNext(s sources) string {
-	if strings.Contains(s.npm.Build, "next build") && s.siteOutput() == "" {
+	if strings.Contains(s.npm.commands("build"), "next build") && !s.exportsNext() {
+		return "package.json"
+	}
+	return ""
+}
+
+func (s sources) exportsNext() bool {
+	return s.mentions(`output: *["']export["']`, s.glob("next.config.*")...)
+}
+
+func findSvelteKit(s sources) string {
+	if s.npm.uses("@sveltejs/kit") && s.svelteAdapter() != "static" {
+		return "package.json"
+	}
+	return ""
+}
+
+func (s sources) svelteConfigs() []string { return s.glob("svelte.config.*", "vite.config.*") }
+
+// svelteAdapter returns the end of the name of the adapter that SvelteKit uses, such as "node", or "".
+func (s sources) svelteAdapter() string {
+	return s.value(`["']@sveltejs/adapter-(\w+)["']`, append(s.svelteConfigs(), "package.json")...)
+}
+
+// findAstro finds an Astro app that has a server.
+func findAstro(s sources) string {
+	hasAdapter := s.npm.uses("@astrojs/node") && s.mentions(`adapter:`, s.glob("astro.config.*")...)
+	if hasAdapter || s.mentions(`output: *["'](server|hybrid)["']`, s.glob("astro.config.*")...) {
 		return "package.json"
 	}
 	return ""
@@ -79,22 +52,32 @@ func findNode(s sources) string {
 	return "package.json"
 }
 
-// nodeCommand returns the command that starts a server in Node.js, or nil.
+// nodeCommand returns the command that starts a server in Node.js or Bun, or nil.
 func (s sources) nodeCommand() []string {
-	_, program := s.packageManager()
+	program := s.packageManager().program
+	// Such a script only adds restarts to the command for production.
+	watched := regexp.MustCompile(`^(nodemon|node --watch|bun(?: run)? --(?:watch|hot)(?: run)?) +(?:\./)?([\w./-]+)$`).
+		FindStringSubmatch(cmp.Or(s.npm.Scripts["start"], s.npm.Scripts["dev"]))
 	switch {
 	case !s.has("package.json") || s.exportsNext():
 		return nil
-	case s.mentions(`"start:prod"\s*:`, "package.json"):
+	case s.processes["web"] != "":
+		return shell(s.processes["web"])
+	case s.npm.Scripts["start:prod"] != "":
 		return []string{program, "run", "start:prod"}
-	case s.npm.startsServer():
-		return []string{program, "start"}
+	case s.npm.startsServer("start"):
+		return []string{program, "run", "start"}
+	case watched != nil && strings.HasPrefix(watched[1], "bun"):
+		return []string{"bun", watched[2]}
+	case watched != nil && (!strings.HasSuffix(watched[2], ".ts") || watched[1] != "nodemon"):
+		return []string{"node", watched[2]}
 	case s.has("server.js"):
 		return []string{"node", "server.js"}
-	case strings.Contains(s.npm.Build, "nuxt build"):
+	case regexp.MustCompile(`nux[ti] build`).MatchString(s.npm.commands("build")):
 		return []string{"node", ".output/server/index.mjs"}
-	case s.mentions(`@sveltejs/adapter-node`, "package.json"):
-		return []string{"node", "build"}
+	}
+	if file, _ := s.search(`Bun\.serve\(|import \{[^}]*\bserve\b[^}]*\} from ["']bun["']`, "index.ts", "server.ts", "src/index.ts"); file != "" {
+		return []string{"bun", file}
 	}
 	if file, _ := s.search(`\.listen\(`, "index.js", "app.js"); file != "" {
 		return []string{"node", file}
@@ -102,83 +85,133 @@ func (s sources) nodeCommand() []string {
 	return nil
 }
 
-func (s sources) exportsNext() bool {
-	return s.mentions(`output: *["']export["']`, s.glob("next.config.*")...)
+// ownCommandOr returns the command for production that the app names, or else that of its framework.
+func (v *server) ownCommandOr(usual ...string) []string {
+	if v.src.processes["web"] != "" || v.src.npm.startsServer("start") || v.src.npm.Scripts["start:prod"] != "" {
+		return v.src.nodeCommand()
+	}
+	if v.src.npm.Scripts["start"] != "" && v.OwnDockerfile == "" {
+		v.warn(`the script "start" runs a server for development, so the Dockerfile runs %q instead`, strings.Join(usual, " "))
+	}
+	return usual
 }
 
 func planNext(v *server) error {
-	command := v.src.nodeCommand()
-	if command == nil {
-		command = []string{"npx", "next", "start"}
-	}
 	v.Ignored = []string{".next"}
-	v.installNode(command)
+	v.planJavaScript(v.ownCommandOr(append(v.src.packageManager().exec, "next", "start")...), "rm -rf .next/cache")
+	return nil
+}
+
+func planSvelteKit(v *server) error {
+	v.Ignored = []string{".svelte-kit", "build"}
+	v.Env["PROTOCOL_HEADER"] = `"x-forwarded-proto"`
+	v.Env["BODY_SIZE_LIMIT"] = `"64M"`
+	if adapter := v.src.svelteAdapter(); adapter != "node" && v.OwnDockerfile == "" {
+		config, _ := v.src.search(`@sveltejs/adapter-`, v.src.svelteConfigs()...)
+		if config == "" || !slices.Contains([]string{"auto", "vercel", "netlify"}, adapter) || !plainPath.MatchString(config) {
+			return errs.New(errs.Invalid, `this SvelteKit app needs the adapter "@sveltejs/adapter-node": add that package, `+
+				`import it in the app's configuration, and run "waypoint init" again`)
+		}
+		// Outside of the app, the adapter changes neither package.json nor the lock file.
+		majors := map[string]string{"1": "1", "2": "5"}
+		major := cmp.Or(majors[regexp.MustCompile(`\d+`).FindString(v.src.npm.version("@sveltejs/kit"))], "6")
+		v.Tools = append(v.Tools, run("npm install --prefix /opt/adapter --legacy-peer-deps @sveltejs/adapter-node@"+major, "rm -rf ~/.npm"))
+		v.Steps = append(v.Steps, run("sed -i 's,@sveltejs/adapter-"+adapter+",/opt/adapter/node_modules/@sveltejs/adapter-node/index.js,' "+config))
+		v.warn("%s names the adapter for other hosts (%s), so the Dockerfile builds with @sveltejs/adapter-node instead", config, adapter)
+	}
+	v.planJavaScript(v.ownCommandOr("node", "build"))
+	return nil
+}
+
+func planAstro(v *server) error {
+	if !v.src.npm.uses("@astrojs/node") {
+		return errs.New(errs.Invalid, `this Astro app renders pages on a server, which needs the adapter for Node.js: `+
+			`run "npx astro add node", and then "waypoint init" again`)
+	}
+	v.Ignored = []string{".astro", "dist"}
+	v.Env["HOST"] = `"0.0.0.0"`
+	v.planJavaScript(v.ownCommandOr("node", "dist/server/entry.mjs"))
 	return nil
 }
 
 func planNode(v *server) error {
-	v.installNode(v.src.nodeCommand())
-	v.findFixedPort(`(?:\.listen\(|(?:const|let|var) (?:port|PORT) *= *)([1-9]\d{1,3})\b`)
+	v.planJavaScript(v.src.nodeCommand())
+	v.findFixedPort(`(?:\.listen\(|(?:const|let|var) (?:port|PORT) *= *|Bun\.serve\(\{\s*port: *)([1-9]\d{1,3})\b`)
 	return nil
 }
 
-func (v *server) installNode(command []string) {
-	const prismaSchema = "prisma/schema.prisma"
-	v.Version = cmp.Or(v.src.value(`^v?(\d+)`, ".nvmrc", ".node-version"), v.src.value(`"node": *"[~^]?(\d+)`, "package.json"), "24")
+// planJavaScript does what all servers in JavaScript have in common. The cleanups follow the build.
+func (v *server) planJavaScript(command []string, cleanups ...string) {
+	manager := v.src.packageManager()
+	v.Version = v.src.nodeVersion()
 	v.User = "node"
-	v.Command = list(command)
-	install, program := v.src.packageManager()
-	build := []string{install}
-	if v.src.has(prismaSchema) {
-		build = append(build, "DATABASE_URL=file:unused npx prisma generate")
+	v.Command = command
+	v.installPackages(&v.stageSteps)
+	if command[0] == "bun" && !strings.Contains(strings.Join(v.Tools, " "), " bun@") {
+		v.Tools = append(v.Tools, run("npm install --global bun@1", "rm -rf ~/.npm"))
 	}
-	if v.src.npm.Build != "" {
-		build = append(build, program+" run build")
-	}
-	v.run(append(build, "rm -rf ~/.npm", "chown -R node:node .")...)
-
 	v.findUploads()
+	v.planNodeServices()
+	v.findVariables(`(?:process\.env|import\.meta\.env|Bun\.env|\benv)\.`)
+	if script := v.src.npm.firstScript("worker", "start:worker", "worker:start"); v.src.npm.startsServer(script) {
+		v.addWorker("worker", manager.program, "run", script)
+	}
+	var build []string
+	if v.src.has(prismaSchema) {
+		build = append(build, strings.Join(append(manager.exec, "prisma", "generate"), " "))
+	}
+	if script := v.src.npm.firstScript("heroku-postbuild", "build"); script != "" {
+		build = append(build, manager.program+" run "+script)
+	}
+	if len(build) > 0 {
+		v.addBuild(append(build, cleanups...)...)
+	}
 	if v.OwnDockerfile != "" { // Such images seldom have the tools for migrations.
-		v.findDatabases()
 		return
 	}
-	if script := v.src.value(`"((?:db:)?migrate)"\s*:`, "package.json"); script != "" {
-		v.Migration = []string{program, "run", script}
+	isJournal := func(file string) bool { return strings.HasSuffix(file, "/meta/_journal.json") }
+	if v.src.npm.uses("drizzle-kit") && slices.ContainsFunc(v.src.files, isJournal) {
+		v.Migration = append(manager.exec, "drizzle-kit", "migrate")
+	}
+	if script := v.src.npm.firstScript("db:migrate", "migrate"); script != "" {
+		v.Migration = []string{manager.program, "run", script}
 	}
 	if v.src.has(prismaSchema) { // A script would rather run "migrate dev", which may reset the database.
-		v.Migration = []string{"npx", "prisma", "migrate", "deploy"}
+		v.Migration = append(manager.exec, "prisma", "migrate", "deploy")
+		if len(v.src.glob("prisma/migrations/*/migration.sql")) == 0 {
+			v.warn(`prisma/migrations has no migration, so the database gets no tables: run "prisma migrate dev", and commit the result`)
+		}
 	}
-	if !v.src.mentions(`"sqlite"`, prismaSchema) || v.src.mentions(`"file:`, prismaSchema) {
-		v.findDatabases()
-		return
-	}
-	v.usesDataDir = true
-	v.Env["DATABASE_URL"] = `"file:/data/app.db"`
-	v.moved = map[string]string{"dev.db": "app.db", "prisma/dev.db": "app.db"}
 }
 
-// siteOutput returns the directory to which the build script writes a static site by default, or "" if that is unknown.
-func (s sources) siteOutput() string {
-	build := s.npm.Build
+// planNodeServices gives the app its databases.
+func (v *server) planNodeServices() {
+	settings := append(v.src.glob(prismaSchema, ".env.example"), v.src.code()...)
+	if v.src.npm.uses("bullmq", "bull", "ioredis", "redis") && v.src.mentions(`\bREDIS_URL\b`, settings...) {
+		v.addDatabase(redis, "REDIS_URL")
+	}
+	provider := v.src.value(`provider\s*=\s*"(sqlite|postgresql|mysql|mongodb)"`, prismaSchema)
+	variable := v.src.value(`(?:env\W{1,3}|(?m:^))((?:\w+_)?(?:POSTGRES|DATABASE|PG|DB)_?(?:URL|URI|CONNECTION_STRING))\b`, settings...)
+	variable = cmp.Or(variable, "DATABASE_URL")
+	_, examples := v.src.examples()
+	isPrismaSQLite := provider == "sqlite" && !v.src.mentions(`"file:`, prismaSchema)
 	switch {
-	case s.exportsNext():
-		return "out"
-	case strings.Contains(build, "react-scripts build"):
-		return "build"
-	case regexp.MustCompile(`(parcel|vue-cli-service|astro) build`).MatchString(build):
-		return "dist"
-	case strings.Contains(build, "vite build") && s.has("index.html"): // Frameworks with servers have no such page.
-		return "dist"
+	case provider == "postgresql" || (provider == "" && v.src.npm.uses("pg", "postgres", "pg-promise") && v.src.sqliteSign() == ""):
+		v.addDatabase(postgres, variable)
+		v.placeholders = append(v.placeholders, variable+"=postgresql://localhost/unused")
+		if !v.src.mentions(`\b`+variable+`\b`, settings...) {
+			v.warn("the app does not seem to read %s, which has the address of its PostgreSQL: let it do that", variable)
+		}
+	case (isPrismaSQLite || strings.HasPrefix(examples[variable], "file:")) && v.OwnDockerfile == "":
+		v.usesDataDir = true
+		v.Env[variable] = `"file:/data/app.db"`
+		v.placeholders = append(v.placeholders, variable+"=file:unused")
+		v.moved = map[string]string{"dev.db": "app.db", "prisma/dev.db": "app.db"}
+	case provider == "mysql" || provider == "mongodb":
+		v.warnOfDatabaseServer(provider)
+	case v.src.npm.uses("mysql", "mysql2", "mongoose", "mongodb") && v.src.sqliteSign() == "":
+		v.warnOfDatabaseServer(v.src.value(`"(mysql|mongo)(?:2|ose|db)?"\s*:`, "package.json"))
+	default:
+		v.findDatabases()
 	}
-	return ""
-}
-
-// builtSite uses a Dockerfile, so that runners need no Node.js, and only the build's output gets into the image.
-func (s sources) builtSite(output string) (*Project, error) {
-	dockerfile, err := render("site.Dockerfile", map[string]string{"Build": s.buildCommand(), "Output": output})
-	return &Project{
-		Text:  projectfile.DockerTemplate(s.name, s.name, "Dockerfile"),
-		About: `with a static site. It publishes what the script "build" writes to ` + output + "/.",
-		Files: []File{{Name: "Dockerfile", Text: dockerfile, About: "to build and serve the site."}},
-	}, err
 }

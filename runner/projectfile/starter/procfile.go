@@ -9,38 +9,59 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-func (s sources) fromProcfile() (*Project, error) {
+// withProcfile returns the sources with the commands of their Procfile, if they have one.
+func (s sources) withProcfile() (sources, error) {
+	if !s.has("Procfile") {
+		return s, nil
+	}
 	text, err := s.read("Procfile")
-	if err != nil {
-		return nil, err
+	if err == nil {
+		s.processNames, s.processes, err = parseProcfile(string(text))
 	}
-	types, err := processTypes(string(text))
-	if err != nil {
-		return nil, err
-	}
-	var apps []app
-	for _, name := range types {
-		switch name {
-		case "web":
-			apps = slices.Insert(apps, 0, app{Name: name, ProcessType: name})
-		case "release", "console", "rake":
-			// By Heroku's conventions, these processes do not keep running.
-		default:
-			apps = append(apps, app{Name: name, ProcessType: name, IsWorker: true})
+	return s, err
+}
+
+// workers returns the names of the processes that keep running beside the web server. By Heroku's conventions, the
+// others run once.
+func (s sources) workers() []string {
+	isOther := func(name string) bool { return slices.Contains([]string{"web", "release", "console", "rake"}, name) }
+	return slices.DeleteFunc(slices.Clone(s.processNames), isOther)
+}
+
+// followProcfile gives the server the commands of the Procfile for its workers and its releases.
+func (v *server) followProcfile() {
+	for _, name := range v.src.workers() {
+		line := v.src.processes[name]
+		if strings.HasPrefix(line, "rq ") { // It would look for Redis on localhost.
+			line = `RQ_REDIS_URL="$REDIS_URL" ` + line
 		}
+		v.Workers = append(v.Workers, worker{v.unusedName(name), shell(line)})
+	}
+	if line := v.src.processes["release"]; line != "" {
+		v.Migration = shell(line)
+	}
+}
+
+// fromProcfile proposes buildpacks for sources of an unknown kind. They read the commands, so later changes take effect.
+func (s sources) fromProcfile() (*Project, error) {
+	var apps []app
+	if s.processes["web"] != "" {
+		apps = append(apps, app{Name: "web", ProcessType: "web"})
+	}
+	for _, name := range s.workers() {
+		apps = append(apps, app{Name: name, ProcessType: name, IsWorker: true})
 	}
 	if len(apps) == 0 {
 		apps = []app{{Name: "web"}}
 	}
-	apps[0].RunsRelease = slices.Contains(types, "release")
+	apps[0].RunsRelease = s.processes["release"] != ""
 	return s.withBuildpacks("with the processes of the Procfile, which buildpacks build.", apps...)
 }
 
-// processTypes returns the names of a Procfile's processes in their order, each once. The commands are left to the
-// buildpacks, so later changes to them take effect.
-func processTypes(procfile string) ([]string, error) {
-	process := regexp.MustCompile(`^([\w-]+)\s*:\s*\S`)
-	var types []string
+// parseProcfile returns the names of a Procfile's processes in their order, each once, and their commands.
+func parseProcfile(procfile string) (names []string, commands map[string]string, err error) {
+	process := regexp.MustCompile(`^([\w-]+)\s*:\s*(\S.*)`)
+	commands = map[string]string{}
 	for i, line := range strings.Split(procfile, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
@@ -48,16 +69,17 @@ func processTypes(procfile string) ([]string, error) {
 		}
 		match := process.FindStringSubmatch(line)
 		if match == nil {
-			return nil, errs.New(errs.Invalid, `line %d of the Procfile must have the form "NAME: COMMAND"`, i+1)
+			return nil, nil, errs.New(errs.Invalid, `line %d of the Procfile must have the form "NAME: COMMAND"`, i+1)
 		}
 		// Heroku's buildpack changes names in this way.
 		name := strings.ReplaceAll(strings.ToLower(match[1]), "_", "-")
 		if !projectfile.ValidName(name) {
-			return nil, errs.New(errs.Invalid, "line %d of the Procfile: a name %s", i+1, projectfile.NameRule)
+			return nil, nil, errs.New(errs.Invalid, "line %d of the Procfile: a name %s", i+1, projectfile.NameRule)
 		}
-		if !slices.Contains(types, name) {
-			types = append(types, name)
+		if commands[name] == "" {
+			names = append(names, name)
 		}
+		commands[name] = match[2]
 	}
-	return types, nil
+	return names, commands, nil
 }

@@ -7,7 +7,11 @@ import (
 	"strings"
 )
 
-const gunicorn = "exec gunicorn --bind 0.0.0.0:$PORT --threads 8 "
+const (
+	gunicorn = "exec gunicorn --bind 0.0.0.0:$PORT --threads 8 "
+	// readsEnviron matches the code before the name of an environment variable.
+	readsEnviron = `(?:environ|getenv).{1,6}["']`
+)
 
 func findDjango(s sources) string {
 	if !s.has("manage.py") || s.mentions(`(?i)flask`, "manage.py") {
@@ -29,32 +33,91 @@ func findPython(class string) func(sources) string {
 	}
 }
 
-// installPython installs the app's requirements, and those of the packages that are then still missing.
-func (v *server) installPython(packages string) {
-	v.Version = cmp.Or(v.src.value(`\b3\.\d+`, ".python-version", "runtime.txt"), "3.13")
-	v.Ignored = []string{"**/__pycache__", ".venv", "venv"}
-	switch {
-	case v.src.has("uv.lock"):
-		v.run("pip install uv", "uv export --frozen --no-dev --no-hashes >/tmp/locked.txt", "pip install -r /tmp/locked.txt")
-	case v.src.has("requirements.txt"):
-		v.run("pip install -r requirements.txt")
-	case v.src.has("poetry.lock"):
-		v.run("pip install uv", "uvx --with poetry-plugin-export poetry export -o /tmp/locked.txt", "pip install -r /tmp/locked.txt")
-	case v.src.has("Pipfile.lock"):
-		v.run("pip install pipenv", "pipenv install --system --deploy")
-	case v.src.has("pyproject.toml"):
-		v.run("pip install uv", "uv pip install --system -r pyproject.toml")
-	case v.OwnDockerfile == "":
-		v.run("if [ -f requirements.txt ]; then pip install -r requirements.txt; fi")
-		v.warn("the image gets only the newest versions of these packages: %s. List what the app needs in requirements.txt", packages)
+// findPythonProcfile finds an app in any framework whose Procfile says how it starts.
+func findPythonProcfile(s sources) string {
+	if s.processes["web"] == "" {
+		return ""
 	}
-	v.run("pip install " + packages)
+	return anyOf("requirements.txt", "pyproject.toml", "Pipfile.lock")(s)
+}
+
+func planPythonProcfile(v *server) error {
+	v.installPython()
+	v.planPythonData()
+	v.serveWith("")
+	return nil
+}
+
+// serveWith sets the command that starts the server, unless the Procfile has one.
+func (v *server) serveWith(line string) { v.Command = shell(cmp.Or(v.src.processes["web"], line)) }
+
+// planPythonData finds the uploads and databases of an app whose framework has no place for them.
+func (v *server) planPythonData() {
+	v.findUploads()
+	v.planPythonJobs()
+	if v.src.readsDatabaseURL() {
+		v.addDatabase(postgres, "DATABASE_URL")
+	} else {
+		v.findDatabases()
+	}
+	if name := v.src.value(readsEnviron+`(\w*FLASK_SECRET_KEY|SECRET_KEY)["']`, v.src.code()...); name != "" {
+		v.generateKey(name)
+	}
+}
+
+// readsDatabaseURL reports whether the app has a driver for PostgreSQL, and takes its address from DATABASE_URL.
+func (s sources) readsDatabaseURL() bool {
+	return s.requires("psycopg2?(-binary)?|asyncpg|pg8000") && s.mentions(`DATABASE_URL|dj_database_url|env\.db(_url)?\(`, s.code()...)
+}
+
+// planPythonJobs adds Redis, and the workers of Celery.
+func (v *server) planPythonJobs() {
+	if !v.src.requires("redis|rq|django-rq|django-redis") && !v.src.mentions(`celery\[.*redis`, v.src.requirementFiles()...) {
+		return
+	}
+	module, _ := v.src.search(`(?m)^\w+ *= *(?:celery\.)?Celery\(`, v.src.withExtension(".py")...)
+	switch {
+	case v.src.mentions(`\bREDIS_URL\b`, v.src.code()...):
+		v.addDatabase(redis, "REDIS_URL")
+	case module != "": // Celery itself reads this variable.
+		v.addDatabase(redis, "CELERY_BROKER_URL")
+	default:
+		v.warn(`the app uses Redis, but does not read REDIS_URL: let it do that, and add a database (see "waypoint help databases")`)
+		return
+	}
+	if plainPath.MatchString(module) {
+		command := []string{"celery", "--app", moduleName(module), "worker"}
+		if v.src.mentions(`(?i)beat_schedule|periodic_task|django_celery_beat`, v.src.code()...) {
+			command = append(command, "--beat", "--schedule=/tmp/celerybeat")
+		}
+		v.addWorker("worker", command...)
+	} else if v.src.requires("rq|django-rq") && len(v.src.workers()) == 0 {
+		v.warn(`nothing runs the jobs of RQ: add a Procfile with the line "worker: COMMAND", remove waypoint.hcl, and run "waypoint init" again`)
+	}
+}
+
+// moduleName returns the name by which a file is imported.
+func moduleName(file string) string {
+	return strings.ReplaceAll(strings.TrimSuffix(strings.TrimSuffix(file, ".py"), "/__init__"), "/", ".")
 }
 
 func planDjango(v *server) error {
 	modules := v.src.withExtension(".py")
 	v.Migration = []string{"python", "manage.py", "migrate", "--noinput"}
-	v.usesDataDir = v.src.mentions(`sqlite|spatialite|MEDIA_ROOT|FileField|ImageField`, modules...)
+	engine := v.src.value(`db\.backends\.(postg\w+|mysql|oracle)`, modules...)
+	// Only new settings can make the app read DATABASE_URL.
+	usesPostgres := v.src.readsDatabaseURL() || (strings.HasPrefix(engine, "postg") && v.OwnDockerfile == "")
+	v.usesDataDir = v.src.mentions(`MEDIA_ROOT|FileField|ImageField`, modules...)
+	switch {
+	case usesPostgres:
+		v.addDatabase(postgres, "DATABASE_URL")
+	case engine != "":
+		v.warnOfDatabaseServer(engine)
+		fallthrough
+	default:
+		v.usesDataDir = v.usesDataDir || v.src.mentions(`sqlite|spatialite`, modules...)
+	}
+	v.planPythonJobs()
 	if v.OwnDockerfile != "" {
 		return nil
 	}
@@ -64,16 +127,24 @@ func planDjango(v *server) error {
 		return unsure("manage.py belongs to an app in Django with unknown settings")
 	}
 	v.generateKey("SECRET_KEY")
-	v.installPython("django gunicorn whitenoise")
+	packages := []string{"django", "gunicorn", "whitenoise"}
+	if usesPostgres && !v.src.requires("psycopg2?(-binary)?") {
+		packages = append(packages, "'psycopg[binary]'")
+	}
+	v.installPython(packages...)
 	v.Steps = append(v.Steps, "ENV DJANGO_SETTINGS_MODULE=waypoint_settings")
-	v.Command = gunicorn + "'django.core.servers.basehttp:get_internal_wsgi_application()'"
-	if v.src.mentions(`django\.contrib\.staticfiles`, modules...) {
+	v.serveWith(gunicorn + "'django.core.servers.basehttp:get_internal_wsgi_application()'")
+	if line := &v.Command[2]; v.src.mentions(`django\.contrib\.staticfiles`, modules...) && !strings.Contains(*line, "collectstatic") {
 		// The settings may need variables that the build does not have.
-		v.Command = "python manage.py collectstatic --noinput && " + v.Command
+		*line = "python manage.py collectstatic --noinput && " + *line
 	}
 	v.moved = map[string]string{}
 	for _, file := range v.plainPaths(v.src.databases()) {
-		v.moved[file] = path.Base(file)
+		if usesPostgres {
+			v.warn(`the data in %s does not go along: "manage.py dumpdata" and "loaddata" bring it to PostgreSQL`, file)
+		} else {
+			v.moved[file] = path.Base(file)
+		}
 	}
 	if media := v.src.value(`(?m)^MEDIA_ROOT\b[^"'\n]*["'](\w[\w/-]*)["']\)*$`, modules...); media != "" {
 		v.moved[path.Clean(media)] = "media"
@@ -84,54 +155,50 @@ func planDjango(v *server) error {
 	if v.src.mentions(`MEDIA_URL`, modules...) {
 		v.warn("in production, Django does not serve the uploads at MEDIA_URL: add a view for those that are public")
 	}
-	if engine := v.src.value(`db\.backends\.(postg\w+|mysql|oracle)`, modules...); engine != "" {
-		v.warnOfDatabaseServer(engine)
-	}
 	return v.addFile("waypoint_settings.py", "waypoint_settings.py", settings, "with Django's settings for production.")
 }
 
 func planFlask(v *server) error {
-	v.installPython("flask gunicorn")
+	v.installPython("flask", "gunicorn")
 	// Flask-SQLAlchemy resolves relative paths in the instance folder.
-	if v.src.mentions(`instance_path|(?s:SQLALCHEMY_DATABASE_URI.*sqlite)`, v.src.code()...) {
+	usesInstanceDatabase := v.src.mentions(`(?s:SQLALCHEMY_DATABASE_URI.*sqlite)`, v.src.code()...) && !v.src.readsDatabaseURL()
+	if usesInstanceDatabase || v.src.mentions(`instance_path`, v.src.code()...) {
 		v.Directories = []string{"instance"}
 	}
-	if name := v.src.value(`(?:environ|getenv).{1,6}["'](\w*FLASK_SECRET_KEY|SECRET_KEY)["']`, v.src.code()...); name != "" {
-		v.generateKey(name)
-	}
 	target, err := v.planPythonApp("Flask")
-	if err == nil && v.src.has("migrations/alembic.ini") {
+	if target != "" && v.src.has("migrations/alembic.ini") {
 		v.Migration = []string{"flask", "--app", target, "db", "upgrade"}
 	}
-	v.Command = gunicorn + "'" + target + "'"
+	v.serveWith(gunicorn + "'" + target + "'")
 	return err
 }
 
 func planFastAPI(v *server) error {
-	v.installPython("fastapi uvicorn")
+	v.installPython("fastapi", "uvicorn")
 	target, err := v.planPythonApp("FastAPI")
-	v.Command = "exec uvicorn --host 0.0.0.0 --port $PORT " + strings.Replace(target, "()", " --factory", 1)
+	v.serveWith("exec uvicorn --host 0.0.0.0 --port $PORT " + strings.Replace(target, "()", " --factory", 1))
 	return err
 }
 
-// planPythonApp does what Flask and FastAPI have in common. It returns "MODULE:OBJECT" or "MODULE:FACTORY()".
+// planPythonApp does what Flask and FastAPI have in common. It returns "MODULE:OBJECT" or "MODULE:FACTORY()". With a
+// Procfile, that may stay unknown.
 func (v *server) planPythonApp(class string) (string, error) {
-	v.findUploads()
-	v.findDatabases()
+	v.planPythonData()
 	if v.src.has("alembic.ini") {
 		v.Migration = []string{"alembic", "upgrade", "head"}
 	}
-	module := strings.TrimSuffix(strings.TrimSuffix(v.mark, ".py"), "/__init__")
-	if strings.HasPrefix(module, "src/") && !v.src.has("src/__init__.py") {
-		module = strings.TrimPrefix(module, "src/")
-		v.Steps = append(v.Steps, "ENV PYTHONPATH=/app/src")
+	module := moduleName(v.mark)
+	if !v.src.has("src/__init__.py") {
+		module = strings.TrimPrefix(module, "src.")
 	}
-	module = strings.ReplaceAll(module, "/", ".")
 	if object := v.src.value(`(?m)^(\w+)(?:: *\w+)? *= *(?:\w+\.)?(?:`+class+`|create_app)\(`, v.mark); object != "" {
 		return module + ":" + object, nil
 	}
 	if factory := v.src.value(`(?m)^def (create_app|make_app)\((?:\)|[^,)]*=)`, v.mark); factory != "" {
 		return module + ":" + factory + "()", nil
+	}
+	if v.src.processes["web"] != "" {
+		return "", nil
 	}
 	return "", unsure(v.mark + " belongs to an app in " + class)
 }

@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"slices"
 	"strings"
 
 	"waypoint/internal/ignore"
@@ -23,13 +24,14 @@ func (v *server) checkSecrets() {
 	rules := ignore.ParseDocker(patterns)
 	for _, file := range v.src.glob(".env", ".env.local", ".env.production*", "config/master.key", "config/credentials/production.key") {
 		switch {
+		case slices.Contains(v.committed, file):
 		case rules.Match(file, false) != ignore.Ignored:
 			v.warn("%s can get into the image with its secrets: add it to .dockerignore", file)
 		case strings.HasSuffix(file, ".key"):
 			v.warn(`%s stays out of the image: if the app reads its credentials, set RAILS_MASTER_KEY with "waypoint config set"`, file)
 		case v.src.mentions(`(?m)^(NEXT_PUBLIC|VITE)_`, file):
 			v.warn(`%s stays out of the image: set its variables with "waypoint config set", `+
-				"and those for browsers with ENV in the Dockerfile, before the build", file)
+				"and those for browsers with ARG in the Dockerfile and build_args", file)
 		default:
 			v.warn(`%s stays out of the image: set its variables with "waypoint config set"`, file)
 		}

@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,18 +23,26 @@ type recognizer struct {
 	plan func(*server) error
 }
 
+// siteTemplate builds a site that needs no server of its own.
+const siteTemplate = "site"
+
 // recognizers returns the table of servers. The first row that fits counts.
 func recognizers() []recognizer {
 	return []recognizer{
 		{"Django", "Python", findDjango, "python", planDjango},
 		{"Rails", "Ruby", anyOf("bin/rails"), "rails", planRails},
 		{"Laravel", "PHP", anyOf("artisan"), "php", planLaravel},
+		{"Symfony", "PHP", findSymfony, "php", planSymfony},
 		{"Next.js", "Node.js", findNext, "node", planNext},
+		{"SvelteKit", "Node.js", findSvelteKit, "node", planSvelteKit},
+		{"Astro", "Node.js", findAstro, "node", planAstro},
 		{"FastAPI", "Python", findPython("FastAPI"), "python", planFastAPI},
 		{"Flask", "Python", findPython("Flask"), "python", planFlask},
+		{"Python", "Python", findPythonProcfile, "python", planPythonProcfile},
 		{"PHP", "PHP", anyOf("public/index.php", "index.php"), "php", planPHP},
 		{"Node.js", "Node.js", findNode, "node", planNode},
 		{"Go", "Go", findGo, "go", planGo},
+		{"static site", "JavaScript", findSite, siteTemplate, planSite},
 		{language: "Python", find: anyOf("requirements.txt", "pyproject.toml", "Pipfile", "app.py", "main.py", "[aw]sgi.py")},
 		{language: "Ruby", find: anyOf("config.ru")},
 		{language: "PHP", find: anyOf("composer.json", "*.php")},
@@ -63,6 +72,12 @@ type finding struct {
 
 func (f finding) String() string { return f.file + " belongs to an app in " + f.language }
 
+// fitsProcfile reports whether a new Dockerfile can run the commands of the Procfile. Those for Go name the places at
+// which buildpacks put programs.
+func (f finding) fitsProcfile(s sources) bool {
+	return s.processes["web"] != "" && (f.language != "Go" || len(s.processNames) == 1)
+}
+
 // recognize returns the first finding for each language.
 func (s sources) recognize() (found []finding) {
 	for _, r := range recognizers() {
@@ -88,12 +103,12 @@ type server struct {
 	mark string // the file by which it was recognized
 
 	Name          string
-	OwnDockerfile string            // the name of the user's Dockerfile, or empty
-	Port          string            // a fixed port, or empty
-	Secret        string            // what the variable secret_key generates, or empty
-	Env           map[string]string // expressions of HCL
+	OwnDockerfile string // the name of the user's Dockerfile, or empty
+	Port          string // a fixed port, or empty
 	Migration     []string
 	Volumes       []string
+	variables
+	services
 	image
 	storage
 
@@ -101,33 +116,24 @@ type server struct {
 	warnings []string
 }
 
-// image is what a new Dockerfile and its .dockerignore say.
-type image struct {
-	Version string // of the language
-	User    string
-	Steps   []string // instructions that follow the copying of the sources
-	Command string   // starts the server; for Go, it is the main package
-	Public  string   // Apache's document root
-	Assets  string   // the command that builds Laravel's assets
-	Ignored []string
-}
-
 func (v *server) warn(format string, args ...any) {
 	v.warnings = append(v.warnings, fmt.Sprintf(format, args...))
 }
 
-func (v *server) run(commands ...string) {
-	v.Steps = append(v.Steps, "RUN "+strings.Join(commands, " && "))
-}
-
 // fromServer proposes a project for a finding that has a plan.
 func (s sources) fromServer(found finding, ownDockerfile string) (*Project, error) {
-	v := &server{src: s, mark: found.file, Name: s.name, OwnDockerfile: ownDockerfile, Env: map[string]string{}}
+	v := &server{src: s, mark: found.file, Name: s.name, OwnDockerfile: ownDockerfile}
+	v.Env = map[string]string{}
 	v.User = "app"
 	if err := found.plan(v); err != nil && ownDockerfile == "" {
 		return nil, err
 	}
+	v.followProcfile()
 	about := fmt.Sprintf("with a %s app, as %s shows.", found.name, found.file)
+	if found.dockerfile == siteTemplate {
+		about = `with a static site. It publishes what the script "build" writes to ` + v.Public + "/."
+	}
+	about = strings.Replace(about, "with a A", "with an A", 1)
 	if ownDockerfile != "" {
 		about += " It is built from the " + ownDockerfile + "."
 		v.mountInOwnImage()
@@ -137,10 +143,13 @@ func (s sources) fromServer(found finding, ownDockerfile string) (*Project, erro
 			return nil, err
 		}
 	}
-	v.checkSecrets()
-	if len(v.Migration) > 0 {
-		about += fmt.Sprintf(" Before each release, it runs %q.", strings.Join(v.Migration, " "))
+	if found.dockerfile != siteTemplate { // Its sources stay in the stage that builds it.
+		v.checkSecrets()
 	}
+	if len(v.Migration) > 0 {
+		about += fmt.Sprintf(" Before each release, it runs %q.", commandLine(v.Migration))
+	}
+	about += v.describe()
 	if len(v.Mounts) > 0 {
 		about += " Only its files in " + strings.Join(v.Mounts, " and ") + " outlive a deployment."
 	}
@@ -149,14 +158,18 @@ func (s sources) fromServer(found finding, ownDockerfile string) (*Project, erro
 }
 
 func (v *server) addDockerfile(kind string) error {
-	skipsAssets := (kind == "python" || kind == "go" || kind == "php") && v.Assets == ""
+	skipsAssets := (kind == "python" || kind == "go" || kind == "php") && v.Assets == nil
 	if skipsAssets && v.src.mentions(`"build"\s*:`, "package.json") {
 		v.warn(`the Dockerfile does not run the script "build" of package.json: add that if the app needs it`)
 	}
-	if err := v.addFile(".dockerignore", "dockerignore", v, "to keep secrets and data out of the image."); err != nil {
+	ignore, purpose := "dockerignore", "to build and start the app. Edit it as you need."
+	if kind == siteTemplate {
+		ignore, purpose = "site.dockerignore", "to build and serve the site."
+	}
+	if err := v.addFile(".dockerignore", ignore, v, "to keep secrets and data out of the image."); err != nil {
 		return err
 	}
-	return v.addFile("Dockerfile", kind+".Dockerfile", v, "to build and start the app. Edit it as you need.")
+	return v.addFile("Dockerfile", kind+".Dockerfile", v, purpose)
 }
 
 // addFile proposes a file, unless the user has one with that name.
@@ -172,6 +185,9 @@ func (v *server) addFile(name, template string, data any, about string) error {
 // findFixedPort looks for the port of an app that ignores PORT, with a regular expression.
 func (v *server) findFixedPort(expression string) {
 	if v.OwnDockerfile == "" && !v.src.mentions(`env\.PORT\b|["']PORT["']`, v.src.code()...) {
-		v.Port = v.src.value(expression, v.src.code()...)
+		v.Port = cmp.Or(
+			v.src.value(expression, v.src.code()...),
+			v.src.value(`(?m)^\[?(?:http|server)\]?:?\s*\n(?:[ \t]*\w.*\n){0,3}?\s*port *[:=] *"?([1-9]\d{1,3})\b`, v.src.settings()...),
+		)
 	}
 }

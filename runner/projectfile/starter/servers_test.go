@@ -1,11 +1,9 @@
 package starter
 
 import (
-	"strings"
 	"testing"
 
 	"waypoint/errs"
-	"waypoint/test/must"
 )
 
 func textOf(project *Project, name string) string {
@@ -19,22 +17,18 @@ func textOf(project *Project, name string) string {
 
 func TestServersGetWhatTheyNeed(t *testing.T) {
 	const (
-		manage    = `os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")`
-		node      = `{"scripts": {"start": "node app.js"}}`
+		node      = nodeStart
 		stages    = "FROM ruby AS base\nWORKDIR /rails\nFROM base AS build\nWORKDIR /tmp\nEXPOSE 81\nFROM base\nEXPOSE 80\n"
 		databases = "default:\n  adapter: sqlite3\ntest:\n  database: storage/test.sqlite3\nproduction:\n  # A note.\n"
 	)
-	for name, c := range map[string]struct {
-		files files
-		want  []string // The proposal must not have those that begin with "!".
-	}{
+	wantProposals(t, map[string]proposal{
 		"Django": {
 			files{"manage.py": manage, "shop/settings.py": "sqlite3\nMEDIA_ROOT = BASE_DIR / 'up'", "db.sqlite3": "", "up/a.png": ""},
 			[]string{"from shop.settings import", `["data:/data"]`, "cp db.sqlite3 data:/db.sqlite3", "cp up/. data:/media", `"migrate"`},
 		},
 		"Django with PostgreSQL": {
 			files{"manage.py": manage, "shop/settings.py": "django.db.backends.postgresql", ".python-version": "3.12.1"},
-			[]string{"volumes = []", "server (postgresql)", "FROM python:3.12\n"},
+			[]string{"volumes = []", `use "postgres"`, "psycopg[binary]", "FROM python:3.12\n"},
 		},
 		"Django with a Dockerfile": {
 			files{"manage.py": manage, "shop/settings.py": "sqlite3", "Containerfile": "WORKDIR /code"},
@@ -46,7 +40,7 @@ func TestServersGetWhatTheyNeed(t *testing.T) {
 		},
 		"FastAPI": {
 			files{"app/main.py": "api = FastAPI()\nURL = 'sqlite:///./var/a.db'", "index.html": "", "Cargo.toml": ""},
-			[]string{"app.main:api", "ln -sf /data/var-a.db var/a.db", "Rust, which the project does not start", "!go along"},
+			[]string{"app.main:api", `"var:/app/var"`, "Rust, which the project does not start", "!go along"},
 		},
 		"Rails 8": {
 			files{"bin/rails": "", "Dockerfile": stages, railsDatabases: databases + "  primary:\n    database: storage/a.sqlite3", "storage/.keep": ""},
@@ -78,7 +72,7 @@ func TestServersGetWhatTheyNeed(t *testing.T) {
 		},
 		"an export of Next.js": {
 			files{"package.json": `{"scripts": {"build": "next build", "start": "next start"}}`, "next.config.ts": `output: "export"`},
-			[]string{"/src/out /srv"},
+			[]string{"/app/out /srv"},
 		},
 		"Prisma": {
 			files{"package.json": node, "prisma/schema.prisma": `provider = "sqlite"`},
@@ -97,22 +91,7 @@ func TestServersGetWhatTheyNeed(t *testing.T) {
 			files{"go.mod": "", "cmd/seed/a.go": "package main", "cmd/web/a.go": "package main\nhttp.ListenAndServe(\":8090\", nil)"},
 			[]string{"/server ./cmd/web\n", "= 8090"},
 		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			project, _, err := propose(t, c.files)
-			must.NoError(t, err)
-			all := project.Text + project.About + strings.Join(project.Warnings, "\n")
-			for _, file := range project.Files {
-				all += file.Text
-			}
-			for _, want := range c.want {
-				text, isUnwanted := strings.CutPrefix(want, "!")
-				if strings.Contains(all, text) == isUnwanted {
-					t.Errorf("want %q in\n%s", want, all)
-				}
-			}
-		})
-	}
+	})
 }
 
 func FuzzServersGiveValidProjectOrMistake(f *testing.F) {
@@ -125,6 +104,7 @@ func FuzzServersGiveValidProjectOrMistake(f *testing.F) {
 			{"artisan": "", ".env": text},
 			{"index.php": text},
 			{"manage.py": text},
+			{"package.json": nodeStart, exampleEnv: text, ".nvmrc": text, "app.js": text},
 		} {
 			if _, apps, err := propose(t, sources); len(apps) != 1 && !errs.Is(err, errs.Invalid) {
 				t.Errorf("%q has the apps %q, and the error %v", sources, apps, err)

@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -11,11 +12,13 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/textfile"
+	"waypoint/internal/within"
 )
 
 const (
 	maxText    = 1 << 20 // the size of the largest file that is read, in bytes
-	maxDepth   = 4       // the most parts that a listed path has
+	maxLock    = 8 << 20 // likewise, for a lock file
+	maxDepth   = 6       // the most parts that a listed path has
 	maxEntries = 5000    // the number of listed paths after which no further directory is read
 )
 
@@ -23,8 +26,9 @@ var (
 	// plainPath matches a relative path that needs no quoting in a shell, a Dockerfile or a project file.
 	plainPath = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
 	// unlisted matches the names of what does not belong to the running app's own code or data.
-	unlisted    = regexp.MustCompile(`^(\..*|node_modules|vendor|v?env|__pycache__|tmp|tests?|testdata|test_.*|.*_test\.go)$`)
-	commentLine = regexp.MustCompile(`(?m)^[ \t]*(#|// ).*$`)
+	unlisted     = regexp.MustCompile(`^(\..*|node_modules|vendor|v?env|__pycache__|tmp|tests?|testdata|test_.*|.*_test\.go|.*\.(test|spec)\.\w+|(vitest|jest)\..*)$`)
+	settingsName = regexp.MustCompile(`^(config/)?(config|settings|default|production|app)\.(ya?ml|toml|json|ini)$`)
+	commentLine  = regexp.MustCompile(`(?m)^[ \t]*(#|// ).*$`)
 )
 
 // sources is the directory of a new project.
@@ -33,7 +37,10 @@ type sources struct {
 	name  string   // of the project
 	files []string // with slashes, those nearest to the top first
 	dirs  []string // likewise
-	npm   scripts
+	npm   manifest
+	// processes has the commands of the Procfile, and processNames has their names in its order.
+	processes    map[string]string
+	processNames []string
 }
 
 func listSources(dir, name string) sources {
@@ -59,10 +66,16 @@ func listSources(dir, name string) sources {
 
 // has reports whether any of the files exists.
 func (s sources) has(files ...string) bool {
-	return slices.ContainsFunc(files, func(file string) bool {
-		info, err := os.Stat(filepath.Join(s.dir, file))
-		return err == nil && info.Mode().IsRegular()
-	})
+	return slices.ContainsFunc(files, func(file string) bool { return s.is(file, fs.FileMode.IsRegular) })
+}
+
+// is reports whether a path exists, and has a type. A link counts only if it stays among the sources, because a runner
+// reads the repositories of strangers.
+func (s sources) is(name string, hasType func(fs.FileMode) bool) bool {
+	full, _ := filepath.Abs(filepath.Join(s.dir, name))
+	dir, _ := filepath.Abs(s.dir)
+	info, err := os.Stat(full)
+	return err == nil && hasType(info.Mode()) && within.Dir(dir, full)
 }
 
 // glob returns the files that match the patterns.
@@ -80,13 +93,26 @@ func (s sources) withExtension(extensions ...string) []string {
 	return slices.DeleteFunc(slices.Clone(s.files), isOther)
 }
 
+// settings returns the listed files in which apps keep their settings.
+func (s sources) settings() []string {
+	isOther := func(file string) bool { return !settingsName.MatchString(file) }
+	return slices.DeleteFunc(slices.Clone(s.files), isOther)
+}
+
 // code returns the listed files in which servers are programmed.
 func (s sources) code() []string {
-	return s.withExtension(".py", ".rb", ".php", ".go", ".js", ".mjs", ".cjs", ".ts", ".tsx", ".rs", ".java", ".ex", ".cs")
+	return s.withExtension(".py", ".rb", ".php", ".go", ".js", ".mjs", ".cjs", ".ts", ".tsx", ".jsx", ".rs", ".java", ".ex", ".cs")
 }
 
 func (s sources) read(file string) ([]byte, error) {
-	text, err := textfile.ReadRegular(filepath.Join(s.dir, file), maxText)
+	if !s.has(file) {
+		return nil, errs.New(errs.NotFound, "there is no file %s", file)
+	}
+	limit := maxText
+	if path.Ext(file) == ".lock" {
+		limit = maxLock
+	}
+	text, err := textfile.ReadRegular(filepath.Join(s.dir, file), limit)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "read %s: %w", file, err)
 	}
@@ -97,6 +123,32 @@ func (s sources) read(file string) ([]byte, error) {
 func (s sources) text(file string) string {
 	text, _ := s.read(file)
 	return commentLine.ReplaceAllString(string(text), "")
+}
+
+// head returns the beginning of a file of any size, or "".
+func (s sources) head(file string) string {
+	const size = 1 << 10
+	if !s.has(file) {
+		return ""
+	}
+	opened, err := os.Open(filepath.Join(s.dir, file))
+	if err != nil {
+		return ""
+	}
+	defer opened.Close()
+	text, _ := io.ReadAll(io.LimitReader(opened, size)) // What was read is enough.
+	return string(text)
+}
+
+// values returns the last group of each match of a regular expression in the files.
+func (s sources) values(expression string, files ...string) (groups []string) {
+	compiled := regexp.MustCompile(expression)
+	for _, file := range files {
+		for _, match := range compiled.FindAllStringSubmatch(s.text(file), -1) {
+			groups = append(groups, match[len(match)-1])
+		}
+	}
+	return groups
 }
 
 // search returns the first of the files in which a regular expression matches, and the last group of that match.

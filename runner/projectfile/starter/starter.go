@@ -1,14 +1,19 @@
 // Package starter proposes the first project file for a directory, from the sources that it has. It writes no files,
-// and must not know Compose files, plugins or the cluster.
+// and must not know how Compose files are translated, nor plugins or the cluster.
 package starter
 
 import (
+	"cmp"
 	"embed"
+	"encoding/json"
 	"fmt"
 	"path"
-	"strconv"
+	"slices"
 	"strings"
 	"text/template"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
 
 	"waypoint/runner/projectfile"
 )
@@ -18,10 +23,11 @@ var templates embed.FS
 
 // Project is a proposal for a directory.
 type Project struct {
-	Text     string   // the project file
-	About    string   // ends the sentence "Wrote PATH ..."
-	Files    []File   // the other files that the project needs, and that do not exist yet
-	Warnings []string // what the user should look at before deploying
+	Text      string   // the project file
+	About     string   // ends the sentence "Wrote PATH ..."
+	Files     []File   // the other files that the project needs, and that do not exist yet
+	Warnings  []string // what the user should look at before deploying
+	IsExample bool     // the directory has no sources, and the project has an example app
 }
 
 // File is a new file beside the project file.
@@ -35,43 +41,55 @@ type File struct {
 // The error has the kind errs.Invalid if a Procfile or package.json has a mistake, or if nothing says how to build the
 // sources.
 func For(dir, name string) (*Project, error) {
-	s := listSources(dir, name)
-	dockerfile := projectfile.FindDockerfile(dir)
-	if dockerfile == "" && s.has("Procfile") {
-		return s.fromProcfile()
+	project, err := listSources(dir, name).propose()
+	if err != nil {
+		return nil, err
 	}
-	var err error
-	s.npm, err = s.scripts()
-	if dockerfile != "" { // It may not need the package.json.
+	if file := LaptopFile(dir); file != "" {
+		project.Warnings = slices.Insert(project.Warnings, 0, file+" only starts services for your computer, so the project is "+
+			`made from the app's sources. To deploy that file instead, remove waypoint.hcl and run "COMPOSE_FILE=`+file+` waypoint init"`)
+	}
+	return project, nil
+}
+
+// StorageWarnings says what the app in a directory may keep in its container.
+func StorageWarnings(dir string) []string { return listSources(dir, "").storageWarnings() }
+
+func (s sources) propose() (*Project, error) {
+	s, procfileErr := s.withProcfile()
+	var manifestErr error
+	s.npm, manifestErr = s.manifest()
+	if dockerfile := projectfile.FindDockerfile(s.dir); dockerfile != "" { // It may need neither of these files.
 		return s.fromDockerfile(dockerfile)
 	}
-	if err != nil {
+	if err := cmp.Or(procfileErr, manifestErr); err != nil {
 		return nil, err
 	}
-	var project *Project
 	found := s.recognize()
-	switch {
-	case len(found) > 0 && found[0].plan != nil:
-		project, err = s.fromServer(found[0], "")
-		found = found[1:]
-	case s.siteOutput() != "":
-		project, err = s.builtSite(s.siteOutput())
-	case len(found) > 0:
-		err = unsure(found[0].String())
-	default:
-		project, err = s.withoutServer()
+	hasPlan := len(found) > 0 && found[0].plan != nil
+	if s.has("Procfile") && (!hasPlan || !found[0].fitsProcfile(s)) {
+		return s.fromProcfile()
 	}
+	if !hasPlan && len(found) > 0 {
+		return nil, unsure(found[0].String())
+	}
+	if !hasPlan {
+		return s.withoutServer()
+	}
+	project, err := s.fromServer(found[0], "")
 	if err != nil {
 		return nil, err
 	}
-	for _, other := range found {
-		project.Warnings = append(project.Warnings, other.String()+", which the project does not start")
+	for _, other := range found[1:] {
+		if other.dockerfile != siteTemplate {
+			project.Warnings = append(project.Warnings, other.String()+", which the project does not start")
+		}
 	}
 	return project, nil
 }
 
 func (s sources) fromDockerfile(dockerfile string) (*Project, error) {
-	if found := s.recognize(); len(found) > 0 && found[0].plan != nil {
+	if found := s.recognize(); len(found) > 0 && found[0].plan != nil && found[0].dockerfile != siteTemplate {
 		return s.fromServer(found[0], dockerfile)
 	}
 	about := "with an app that is built from the " + dockerfile + "."
@@ -81,7 +99,7 @@ func (s sources) fromDockerfile(dockerfile string) (*Project, error) {
 
 // withoutServer proposes a project for a directory that fits no recognizer.
 func (s sources) withoutServer() (*Project, error) {
-	if s.has("index.html") && s.npm == (scripts{}) {
+	if s.has("index.html") && s.npm.firstScript("start", "build") == "" {
 		if file := anyOf("server.js", "*/server.js", "*/manage.py", "*/requirements.txt", "*/go.mod")(s); file != "" {
 			return nil, unsure(file + " belongs to a server")
 		}
@@ -99,7 +117,7 @@ func (s sources) withoutServer() (*Project, error) {
 		return nil, unsure(fmt.Sprintf("%q belongs to a program", code[0]))
 	}
 	const about = "with a working example app. Edit it for your own."
-	return &Project{Text: projectfile.Template(s.name, s.name), About: about}, nil
+	return &Project{Text: projectfile.Template(s.name, s.name), About: about, IsExample: true}, nil
 }
 
 // staticSite serves the directory with Caddy. The builder "files" dates all files to 1970, which Caddy takes for no
@@ -132,17 +150,35 @@ func (s sources) withBuildpacks(about string, apps ...app) (*Project, error) {
 	return project, err
 }
 
-// list writes plain words as a list of HCL or JSON.
+// list writes words as a list of HCL.
 func list(words []string) string {
 	var quoted []string
 	for _, word := range words {
-		quoted = append(quoted, strconv.Quote(word))
+		quoted = append(quoted, string(hclwrite.TokensForValue(cty.StringVal(word)).Bytes()))
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
+// execForm writes a command as a Dockerfile wants it.
+func execForm(command []string) string {
+	var quoted []string
+	for _, word := range command {
+		var text strings.Builder
+		encoder := json.NewEncoder(&text)
+		encoder.SetEscapeHTML(false)
+		_ = encoder.Encode(word) // A string can always be encoded.
+		quoted = append(quoted, strings.TrimSpace(text.String()))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
+
+// commandLine writes a command for display.
+func commandLine(command []string) string {
+	return strings.TrimPrefix(strings.Join(command, " "), "sh -c ")
+}
+
 func render(name string, data any) (string, error) {
-	functions := template.FuncMap{"list": list, "flat": flat, "dir": path.Dir}
+	functions := template.FuncMap{"list": list, "flat": flat, "dir": path.Dir, "execForm": execForm, "lower": strings.ToLower}
 	parsed, err := template.New("").Funcs(functions).ParseFS(templates, "templates/*")
 	if err != nil {
 		return "", fmt.Errorf("parse the template of a new project: %w", err)

@@ -47,7 +47,7 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 		"Dockerfile":       {files{"Dockerfile": "", "Procfile": "?", "index.html": ""}, "docker", "", ""},
 		"page":             {files{"index.html": ""}, "files", "", ""},
 		"page with tools":  {files{"index.html": "", "package.json": "\ufeff{}"}, "files", "", ""},
-		"page of a server": {files{"index.html": "", "package.json": server, npmLock: ""}, "docker", "npm ci && npm run build", ""},
+		"page of a server": {files{"index.html": "", "package.json": server, npmLock: ""}, "docker", "npm run build", ""},
 		"server.js":        {files{"index.html": "", "package.json": "{}", "server.js": ""}, "docker", `["node", "server.js"]`, ""},
 		"index.js":         {files{"package.json": "{}", "index.js": ""}, "pack", "", "lock file"},
 		"Procfile":         {files{"index.html": "", "Procfile": "web: x", ".env": ""}, "pack", "", ".env stays out"},
@@ -55,9 +55,9 @@ func TestSourcesChooseTheBuilder(t *testing.T) {
 		"SvelteKit":        {files{"package.json": vite, yarnLock: ""}, "pack", "", `script "start"`},
 		"Rails":            {files{"Dockerfile": "", "config/database.yml": "adapter: sqlite3"}, "docker", "", "SQLite"},
 		"Rails with MySQL": {files{"Dockerfile": "", "config/database.yml": "# no SQLite"}, "docker", "", ""},
-		"Django":           {files{"Procfile": "web: x", "manage.py": "", "shop/settings.py": "db.sqlite3"}, "pack", "", "shop/settings.py"},
+		"Sinatra":          {files{"Procfile": "web: x", "config.ru": "", "app.rb": "db.sqlite3"}, "pack", "", "app.rb"},
 		"uploads":          {files{"Dockerfile": "", "config/filesystems.php": ""}, "docker", "", "uploads"},
-		"React":            {files{"package.json": react}, "docker", "/src/build /srv", ""},
+		"React":            {files{"package.json": react}, "docker", "/app/build /srv", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			project, _, err := propose(t, c.files)

@@ -22,7 +22,10 @@ const (
 var (
 	// databaseLiteral matches a string with the path of a database, also as a URL.
 	databaseLiteral = regexp.MustCompile(`["'](?:sqlite[+\w]*:(?:///)?|file:)?([\w./-]+\.(?:db|sqlite3?))["'?]`)
+	databaseFile    = regexp.MustCompile(`\.(db|sqlite3?)(-\w+)?$`)
 	uploadsLiteral  = regexp.MustCompile(`["']((?:[\w.-]+/)*uploads)/?["']`)
+	// ownDirectory matches the code after a name whose directory is given separately.
+	ownDirectory = regexp.MustCompile(`^,\s*dir:`)
 	// joinsPath matches the code before a string that is only the end of a path.
 	joinsPath = regexp.MustCompile(`(?i)(join|resolve)\(.*,\s*$|[/+.]\s*$`)
 )
@@ -72,12 +75,12 @@ func (s sources) storageWarnings() []string {
 
 // literals returns the whole paths that the code names, relative to the sources.
 func (s sources) literals(literal *regexp.Regexp) (paths []string) {
-	for _, file := range s.code() {
+	for _, file := range append(s.code(), s.settings()...) {
 		text := s.text(file)
 		for _, match := range literal.FindAllStringSubmatchIndex(text, -1) {
 			const context = 100
 			before, name := text[max(0, match[0]-context):match[0]], text[match[2]:match[3]]
-			if joinsPath.MatchString(before) || path.IsAbs(name) {
+			if joinsPath.MatchString(before) || path.IsAbs(name) || ownDirectory.MatchString(text[match[1]:min(len(text), match[1]+context)]) {
 				continue
 			}
 			if path.Ext(file) == ".php" && s.has("public/index.php") { // PHP runs in the directory of the requested script.
@@ -95,15 +98,25 @@ func (v *server) findDatabases() {
 	if sign == "" {
 		return
 	}
-	v.usesDataDir = true
 	files := v.plainPaths(append(v.src.databases(), v.src.literals(databaseLiteral)...))
 	if len(files) == 0 && v.OwnDockerfile == "" {
 		v.warn("%s names SQLite, but the path of the database is unclear: let the app keep it in %s, "+
 			"or each deployment loses it", sign, dataDir)
 	}
-	v.Links = slices.DeleteFunc(files, func(file string) bool {
-		return slices.ContainsFunc(v.Directories, func(dir string) bool { return strings.HasPrefix(file, dir+"/") })
-	})
+	// A directory that has only databases becomes a volume, which also keeps the databases that nothing names.
+	for _, file := range files {
+		dir := path.Dir(file)
+		isOther := func(name string) bool { return strings.HasPrefix(name, dir+"/") && !databaseFile.MatchString(name) }
+		if dir != "." && !v.isInVolume(file) && !slices.ContainsFunc(v.src.files, isOther) && strings.Count(dir, "/") < maxDepth-1 {
+			v.Directories = append(v.Directories, dir)
+		}
+	}
+	v.Links = slices.DeleteFunc(slices.Clone(files), v.isInVolume)
+	v.usesDataDir = len(files) == 0 || len(v.Links) > 0
+}
+
+func (v *server) isInVolume(file string) bool {
+	return slices.ContainsFunc(v.Directories, func(dir string) bool { return strings.HasPrefix(file, dir+"/") })
 }
 
 // findUploads looks for the uploads of an app whose framework has no place for them.
@@ -173,6 +186,9 @@ func (v *server) mountInOwnImage() {
 func (v *server) mountDirectories(root string) {
 	for _, dir := range v.Directories {
 		volume := strings.TrimLeft(strings.ToLower(flat(dir)), "_")
+		if volume == "data" && v.usesDataDir {
+			volume = "app-data"
+		}
 		v.mount(volume, path.Join(root, dir))
 		v.warnOfLocalData(dir, volume+":/")
 	}
@@ -197,9 +213,4 @@ func (v *server) warnOfLocalData(local, target string) {
 			`"waypoint up" (see "waypoint help builds")`, local, source, target)
 		return fs.SkipAll
 	})
-}
-
-func (v *server) warnOfDatabaseServer(engine string) {
-	v.warn(`the app uses a database server (%s), which the project does not have: add one (see "waypoint help databases"), `+
-		`or name yours with "waypoint config set"`, engine)
 }
