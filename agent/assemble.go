@@ -286,6 +286,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 			Vitals:        a.allVitals.Latest,
 			Restarts:      a.restarts.Latest,
 			CheckMachines: machines.Summary,
+			Look:          a.askToLook,
 		}),
 		rpcdatabase.New(rpcdatabase.Config{
 			State:   replicated,
@@ -400,6 +401,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 		Authority: c.Authority.Status,
 		Visited:   a.edge.Visits.Recent,
 		UnusedFor: a.activity.UnusedFor,
+		Look:      a.runners.Look,
 		Logs:      a.appLogs.Status,
 		Vitals:    func() *nodepb.Vitals { return a.vitals(dataDir) },
 	}

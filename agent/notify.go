@@ -90,6 +90,19 @@ func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.
 	return nodepb.NewNodeServiceClient(conn).Status(ctx, &nodepb.StatusRequest{Vitals: true})
 }
 
+// askToLook lets the runners of a node, which may be this one, look at containers.
+func (a *Agent) askToLook(ctx context.Context, nodeID string, look *runnerpb.Look) (*runnerpb.Looked, error) {
+	if nodeID == a.cluster.Self.GetId() {
+		return a.runners.Look(ctx, look), nil
+	}
+	conn, err := a.cluster.Peers.Peer(nodeID)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := nodepb.NewNodeServiceClient(conn).Status(ctx, &nodepb.StatusRequest{Look: look})
+	return answer.GetLooked(), err
+}
+
 // vitals returns what may run out on this node and its runners: disk space and the validity of certificates. It
 // adds what the visitors of this node get, and which machine services it does not hear from.
 func (a *Agent) vitals(dataDir string) *nodepb.Vitals {

@@ -51,6 +51,8 @@ type Config struct {
 	// Notice is called with a text for the user when an interruption of the
 	// connection lasts. It may be nil.
 	Notice func(text string)
+	// Waiting is called with a text for the user while a session with Open.Console waits for an instance. It may be nil.
+	Waiting func(text string)
 }
 
 // Run runs a command and returns its exit code. If ctx ends before, the command is

@@ -133,6 +133,10 @@ func (c *remoteCommand) receive(st *stream) error {
 			c.handleExit(kind.Exit)
 			timer := time.AfterFunc(closeWait, st.cancel)
 			defer timer.Stop()
+		case *execpb.Output_Notice:
+			if c.cfg.Waiting != nil {
+				c.cfg.Waiting(kind.Notice)
+			}
 		case *execpb.Output_Refused:
 			return refusedError{errs.FromProto(kind.Refused)}
 		}

@@ -51,6 +51,12 @@ func (s *State) ReadLocal(ctx context.Context) *state.Tx {
 	return s.store.Read().For(From(ctx).Scope)
 }
 
+// WriteAs applies one of the several commands of a stream under the caller's token, and a request ID of its own.
+func (s *State) WriteAs(ctx context.Context, requestID string, kind commandpb.Kind) error {
+	_, err := s.consensus.Apply(ctx, &commandpb.Command{RequestId: requestID, TokenId: From(ctx).TokenID, Kind: kind})
+	return err
+}
+
 // Write applies the call's one command under its request id and token, and returns the rows that it changed, if
 // fsm.Rows has any for the command's kind. Usually the command's result contains the rows. The result of a retry does
 // not, so Write then reads the rows from the state, and omits rows that were removed in the meantime.

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
+	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
@@ -36,6 +37,8 @@ type Config struct {
 	Restarts func() *problems.Restarts
 	// CheckMachines says whether any one machine can go off, and finds causes. Both may be nil. Default: no such check.
 	CheckMachines func(context.Context, *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause)
+	// Look lets the runners of a node look at containers. Default: no runner is asked.
+	Look func(ctx context.Context, nodeID string, look *runnerpb.Look) (*runnerpb.Looked, error)
 }
 
 // Service answers for package waypoint.deployment.

@@ -30,6 +30,8 @@ type callerStream struct {
 
 	mu       sync.Mutex // one Send at a time
 	hasBegun bool
+	hasEnded bool   // the command has exited, or was refused or closed
+	notice   string // the last one that was sent
 
 	closed atomic.Bool // the session was closed because the caller's access was revoked
 }
@@ -91,6 +93,23 @@ func (c *callerStream) begun() bool {
 	return c.hasBegun
 }
 
+// isOver reports whether no command of the session can still be running.
+func (c *callerStream) isOver() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hasEnded || !c.hasBegun || c.closed.Load()
+}
+
+// notify tells the user what the session waits for, unless that is known.
+func (c *callerStream) notify(text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if text != c.notice {
+		c.notice = text
+		_ = c.stream.Send(&execpb.Output{Kind: &execpb.Output_Notice{Notice: text}}) // A broken stream ends the session.
+	}
+}
+
 // Send sends a message to the caller.
 func (c *callerStream) Send(out *execpb.Output) error {
 	c.mu.Lock()
@@ -98,8 +117,10 @@ func (c *callerStream) Send(out *execpb.Output) error {
 	c.hasBegun = true
 	switch kind := out.GetKind().(type) {
 	case *execpb.Output_Exit:
+		c.hasEnded = true
 		call.From(c.stream.Context()).Note("exit_code", kind.Exit.GetCode())
 	case *execpb.Output_Refused:
+		c.hasEnded = true
 		call.From(c.stream.Context()).Note("refused", true)
 	}
 	if c.isHeld() {
@@ -159,6 +180,11 @@ func (c *callerStream) read() {
 			if err == nil {
 				continue
 			}
+		}
+		if message.GetClose() {
+			c.mu.Lock()
+			c.hasEnded = true
+			c.mu.Unlock()
 		}
 		if !c.pass(received{message, err}) || err != nil {
 			return

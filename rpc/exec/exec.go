@@ -4,6 +4,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -133,6 +134,9 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 	defer stop()
 	if open.GetResume() != nil {
 		s.endWhenHeld(ctx, nil, open.GetInstanceId(), client.end)
+		if c := s.newConsole(s.cfg.State.ReadLocal(ctx), open, client); c != nil && c.begin(ctx) == nil {
+			defer func() { c.close(ctx, client.isOver()) }()
+		}
 		err = s.resume(ctx, open, client)
 	} else {
 		err = s.start(ctx, open, client)
@@ -229,6 +233,15 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, client *callerSt
 		return err
 	}
 	s.endWhenHeld(ctx, open.GetApp(), open.GetInstanceId(), client.end)
+	if c := s.newConsole(tx, open, client); c != nil {
+		defer func() { c.close(ctx, client.isOver()) }()
+		halted, err := c.await(ctx)
+		if err != nil {
+			return err
+		}
+		open.InstanceId = cmp.Or(open.GetInstanceId(), halted.GetId())
+		tx = s.cfg.State.ReadLocal(ctx)
+	}
 	tried := map[*deploymentpb.Instance]bool{}
 	row, err := choose(tx, open, tried)
 	if err != nil {
@@ -292,6 +305,30 @@ func choose(tx *state.Tx, open *execpb.Open, tried map[*deploymentpb.Instance]bo
 		}
 		return row, nil
 	}
+	deployment, err := chooseDeployment(tx, open)
+	if err != nil {
+		return nil, err
+	}
+	app := deployment.GetApp()
+	var chosen *deploymentpb.Instance
+	for _, row := range tx.Instances(app, deployment.GetId(), false) {
+		attached := row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+		if !attached || tried[row] {
+			continue
+		}
+		if chosen == nil || row.GetAttachedAt().AsTime().After(chosen.GetAttachedAt().AsTime()) {
+			chosen = row
+		}
+	}
+	if chosen == nil {
+		return nil, errs.New(errs.Unavailable,
+			"exec: no instance of %s v%d is attached now", app.GetApp(), deployment.GetSequence())
+	}
+	return chosen, nil
+}
+
+// chooseDeployment returns the deployment that open names, or by default the serving deployment of its app.
+func chooseDeployment(tx *state.Tx, open *execpb.Open) (*deploymentpb.Deployment, error) {
 	app, err := names.Ref(open.GetApp())
 	if err != nil {
 		return nil, err
@@ -310,19 +347,5 @@ func choose(tx *state.Tx, open *execpb.Open, tried map[*deploymentpb.Instance]bo
 		return nil, errs.New(errs.Conflict,
 			"exec: %s v%d runs without the entrypoint, which exec needs", app.GetApp(), deployment.GetSequence())
 	}
-	var chosen *deploymentpb.Instance
-	for _, row := range tx.Instances(app, deployment.GetId(), false) {
-		attached := row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-		if !attached || tried[row] {
-			continue
-		}
-		if chosen == nil || row.GetAttachedAt().AsTime().After(chosen.GetAttachedAt().AsTime()) {
-			chosen = row
-		}
-	}
-	if chosen == nil {
-		return nil, errs.New(errs.Unavailable,
-			"exec: no instance of %s v%d is attached now", app.GetApp(), deployment.GetSequence())
-	}
-	return chosen, nil
+	return deployment, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
+	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -38,6 +39,7 @@ type Local struct {
 	Visited   func() bool // see nodepb.StatusResponse
 	Vitals    func() *nodepb.Vitals
 	UnusedFor func(context.Context, *nodepb.UseRequest) ([]int64, error)
+	Look      func(context.Context, *runnerpb.Look) *runnerpb.Looked
 	Logs      func() *clusterpb.LogStatus // may be nil
 }
 
@@ -83,6 +85,9 @@ func (s *Service) Status(ctx context.Context, req *nodepb.StatusRequest) (*nodep
 	if req.GetUse() != nil {
 		unused, err := s.cfg.Local.UnusedFor(ctx, req.GetUse())
 		return &nodepb.StatusResponse{UnusedFor: unused}, err
+	}
+	if req.GetLook() != nil {
+		return &nodepb.StatusResponse{Looked: s.cfg.Local.Look(ctx, req.GetLook())}, nil
 	}
 	status := s.cfg.Local.Status()
 	if req.GetVitals() {

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -38,7 +39,9 @@ func (s *Service) checkSupported(ctx context.Context, req *projectpb.ApplyProjec
 // at what the files say.
 func (s *Service) sealFiles(ctx context.Context, req *projectpb.ApplyProjectRequest) (*projectpb.StoredFiles, error) {
 	changes := req.GetFiles() != nil || req.GetDeleteFiles()
-	if changes && call.From(ctx).Caller != policypb.Caller_CALLER_USER {
+	// The state machine decides whether a job may propose files.
+	mayPropose := call.From(ctx).Caller == policypb.Caller_CALLER_JOB && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 8
+	if changes && call.From(ctx).Caller != policypb.Caller_CALLER_USER && !mayPropose {
 		return nil, errs.New(errs.PermissionDenied, "only a user may change the stored files of a project")
 	}
 	if req.GetFiles() == nil {
@@ -70,7 +73,7 @@ func (s *Service) sealFiles(ctx context.Context, req *projectpb.ApplyProjectRequ
 	return stored, err
 }
 
-// GetFiles returns the stored files of a project.
+// GetFiles returns the stored files of a project, or those that are added to its repository.
 func (s *Service) GetFiles(ctx context.Context, req *projectpb.GetProjectRequest) (*projectpb.GetFilesResponse, error) {
 	if err := names.Check("project", req.GetName()); err != nil {
 		return nil, err
@@ -87,11 +90,12 @@ func (s *Service) GetFiles(ctx context.Context, req *projectpb.GetProjectRequest
 	if project == nil {
 		return nil, missing(req.GetName())
 	}
-	if project.GetFiles() == nil {
+	stored := cmp.Or(project.GetFiles(), project.GetAddedFiles())
+	if stored == nil {
 		return nil, errs.New(errs.NotFound,
 			`project %s has no stored files: store some with "waypoint project apply -file"`, req.GetName())
 	}
-	plain, err := s.cfg.Sealer.Open(project.GetFiles().GetSealed(), state.FilesAAD(req.GetName()))
+	plain, err := s.cfg.Sealer.Open(stored.GetSealed(), state.FilesAAD(req.GetName()))
 	if err != nil {
 		return nil, fmt.Errorf("decrypt the stored files: %w", err)
 	}

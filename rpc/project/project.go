@@ -108,6 +108,7 @@ func (s *Service) ApplyProject(
 		Project:        public(tx.VisibleProject(rows.GetProject())),
 		RecordsVolumes: tx.Meta().NodeVersion >= 3,
 		Predecessor:    tx.VisiblePredecessor(rows.GetPredecessor()),
+		Protection:     tx.Protection(),
 	}, nil
 }
 

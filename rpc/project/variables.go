@@ -94,6 +94,9 @@ func public(project *projectpb.Project) *projectpb.Project {
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}
+	if project.AddedFiles != nil {
+		project.AddedFiles.Sealed = nil
+	}
 	if project.Source != nil {
 		project.Source.Sealed, project.Source.SealedWebhook = nil, nil
 	}

@@ -68,9 +68,10 @@ var admitted = map[string]string{
 	"waypoint.recipe.RecipeService/List": "job",
 	"waypoint.recipe.RecipeService/Open": "job",
 
-	"waypoint.outdated.OutdatedService/List":      "user job",
-	"waypoint.outdated.OutdatedService/Report":    "job",
-	"waypoint.outdated.OutdatedService/Configure": "user",
+	"waypoint.outdated.OutdatedService/List":                  "user job",
+	"waypoint.deployment.DeploymentService/FindEphemeralData": "job",
+	"waypoint.outdated.OutdatedService/Report":                "job",
+	"waypoint.outdated.OutdatedService/Configure":             "user",
 
 	"waypoint.config.Config/Set":       "user job",
 	"waypoint.config.Config/Get":       "user job",

@@ -83,6 +83,7 @@ var confinements = []struct {
 	{"DeploymentService/ListReleases", hides, ``},
 	{"DeploymentService/ListInstances", hides, ``},
 	{"DeploymentService/Status", hides, `check_machines:true`},
+	{"DeploymentService/FindEphemeralData", exempt, byView},
 	{"DeploymentService/GetArtifact", hides, `id:"$ARTIFACT"`},
 	{"DeploymentService/GetArtifact", hides, `$APP`},
 	{"DeploymentService/GetDeployment", hides, `id:"$DEPLOYMENT"`},

@@ -192,6 +192,10 @@ func projectExamples() map[problems.Kind]example {
 			put(w, &schedulepb.Schedule{App: shop("web"), Spec: spec})
 			put(w, &schedulepb.Run{Id: "1", App: shop("web"), Name: "report", Sequence: 1, State: schedulepb.State_STATE_FAILED})
 		}},
+		problems.DataOutsideVolumes: {"app/shop/web/default/ephemeral/1/", "2 files in /app/data, such as a.png", func(w *world) {
+			data := &deploymentpb.EphemeralData{DeploymentId: "web", Path: "/app/data", Files: 2, Example: "/app/data/a.png"}
+			w.vitals["id-a"].Vitals.Runners = []*runnerpb.Disks{{Host: "a", Ephemeral: []*deploymentpb.EphemeralData{data}}}
+		}},
 		problems.AppDown:     {"app/shop/web/default/down/", "shop/web is down", func(w *world) { w.exit("web1", "web2") }},
 		problems.AppDegraded: {"app/shop/web/default/degraded/", "lacks an instance", func(w *world) { w.exit("web1") }},
 		problems.AppRestarting: {"app/shop/web/default/restarts/", "restarts again and again", func(w *world) {

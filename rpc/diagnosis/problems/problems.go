@@ -128,6 +128,7 @@ func Find(in Input) *Report {
 	s.checkEvictions()
 	s.checkVolumes()
 	s.checkApps()
+	s.checkEphemeralData()
 	s.checkIncidents()
 	s.checkSites()
 	s.checkSchedules()

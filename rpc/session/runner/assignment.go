@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -43,6 +44,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	if spec := job.GetSpec(); spec.ChangesVersion() || spec.ReadsProjectFile() { // A destroy leaves no images behind.
 		assign.Registration.KeptImages = state.KeptImages(tx, spec.GetProject(), spec.GetWorkspace())
 	}
+	assign.Registration.ProposesFiles = tx.ProposesFiles(job)
 	assign.Registration.SavesImages = state.SavesImages(tx, job)
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
@@ -62,7 +64,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	if err := r.addRepository(assign, tx); err != nil {
 		return nil, err
 	}
-	if err := r.addFiles(assign, tx); err != nil {
+	if err := cmp.Or(r.addFiles(assign, tx), r.addAddedFiles(assign, tx)); err != nil {
 		return nil, err
 	}
 	if len(job.GetSpec().GetSealedVariables()) == 0 {
@@ -118,6 +120,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Previews:         project.GetPreviews(),
 		Fork:             tx.Fork(name, workspace),
 		GuardsUpdates:    project.GetGuardsUpdates(),
+		Protection:       tx.Protection(),
 	}
 	known.WorkspaceGeneration = state.WorkspaceGeneration(project, workspace)
 	known.ForeignVolumes = state.ForeignVolumes(tx, name, workspace)
@@ -190,6 +193,24 @@ func (r *Registry) addFiles(assign *runnerpb.Assign, tx *state.Tx) error {
 	assign.IsTemplate = stored.GetIsTemplate()
 	assign.Files = &projectpb.Files{}
 	return proto.Unmarshal(plain, assign.Files)
+}
+
+// addAddedFiles adds the files that complete the project's repository, if the job is built from that repository.
+func (r *Registry) addAddedFiles(assign *runnerpb.Assign, tx *state.Tx) error {
+	project := tx.Project(assign.GetJob().GetSpec().GetProject())
+	if assign.GetGit() == nil || project.GetAddedFiles() == nil {
+		return nil
+	}
+	if !state.HasRelease(tx.Runner(assign.GetJob().GetRunnerId()), "0.6") {
+		assign.Git.AutoInit = false // An older runner would deploy a Dockerfile without the volumes of these files.
+		return nil
+	}
+	plain, err := r.cfg.Open(project.GetAddedFiles().GetSealed(), state.FilesAAD(project.GetName()))
+	if err != nil {
+		return fmt.Errorf("decrypt the project's added files: %w", err)
+	}
+	assign.AddedFiles = &projectpb.Files{}
+	return proto.Unmarshal(plain, assign.AddedFiles)
 }
 
 // unguardedHosts returns the sorted machines of permanent runners that have no firewall rules for confined containers.

@@ -44,6 +44,7 @@ type attachment struct {
 	out      outbox
 	row      *runnerpb.Runner               // the row to record
 	disks    atomic.Pointer[runnerpb.Disks] // as last reported
+	looks    sync.Map                       // the channels of the calls of Look that wait for this runner, by the IDs of their requests
 
 	mu    sync.Mutex // taken before Registry.mu if both are needed
 	works map[workKey]*work
@@ -204,6 +205,8 @@ func (s *attachment) handle(up *runnerpb.Up) error {
 		return s.report(keyOf(kind.Finish.GetFence()), up)
 	case *runnerpb.Up_Disks:
 		s.disks.Store(kind.Disks)
+	case *runnerpb.Up_Looked:
+		s.passLooked(kind.Looked)
 	case *runnerpb.Up_Ping:
 		s.out.setPong()
 	case *runnerpb.Up_Goodbye:

@@ -11,7 +11,7 @@ func (r *Registry) Disks() (list []*runnerpb.Disks) {
 		}
 		s.push(&runnerpb.Down{Kind: &runnerpb.Down_ReportDisks{ReportDisks: true}})
 		if last := s.disks.Load(); last != nil {
-			list = append(list, &runnerpb.Disks{Host: s.row.GetHost(), Disks: last.GetDisks()})
+			list = append(list, &runnerpb.Disks{Host: s.row.GetHost(), Disks: last.GetDisks(), Ephemeral: last.GetEphemeral()})
 		}
 	}
 	return list

@@ -1,0 +1,132 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/notifypb"
+	"waypoint/fsm/state"
+	"waypoint/internal/amount"
+	"waypoint/internal/filekind"
+)
+
+// DataOutsideVolumes is the kind of problems that checkEphemeralData finds.
+const DataOutsideVolumes Kind = "data-outside-volumes"
+
+var (
+	// plainPath matches an absolute path that needs no quoting in a shell or a project file.
+	plainPath = regexp.MustCompile(`^(/[\w.][\w.-]*)+$`)
+	notInName = regexp.MustCompile(`[^a-z0-9]+`)
+)
+
+// checkEphemeralData reports what the runners have lately found in the containers that serve.
+func (s *scan) checkEphemeralData() {
+	var reported []*deploymentpb.EphemeralData
+	for _, m := range s.Servers {
+		for _, r := range s.Vitals[m.GetNode().GetId()].GetVitals().GetRunners() {
+			reported = append(reported, r.GetEphemeral()...)
+		}
+	}
+	for _, ref := range s.apps {
+		d := s.State.ServingDeployment(ref)
+		if d == nil || s.State.IsDisposable(ref.GetProject(), ref.GetWorkspace()) {
+			continue
+		}
+		key := keyOf(notifypb.TypeApp, ref.GetProject(), ref.GetApp(), ref.GetWorkspace(), "ephemeral", fmt.Sprint(d.GetSequence()))
+		findings := DescribeEphemeralData(s.State, d, reported)
+		if len(findings) == 0 {
+			s.unknown(key) // A runner that has just started has not looked yet.
+			continue
+		}
+		var details []string
+		for _, found := range findings {
+			details = append(details, found.GetDetail())
+		}
+		s.add(&Problem{
+			Key:     key,
+			Kind:    DataOutsideVolumes,
+			Subject: inProject("app", ref),
+			Title:   AppName(ref) + " keeps data outside of its volumes",
+			Detail:  strings.Join(details, "; "),
+			Impact:  "These files have no backup, and are lost with the container, as in the next deployment.",
+			Remedy:  findings[0].GetRemedy(),
+			Hold:    SlowGrace,
+		})
+	}
+}
+
+// DescribeEphemeralData returns one finding for each path at which runners have found data of a deployment.
+func DescribeEphemeralData(
+	tx *state.Tx, d *deploymentpb.Deployment, reported []*deploymentpb.EphemeralData,
+) (findings []*deploymentpb.FindEphemeralDataResponse_Finding) {
+	isDescribed := map[string]bool{}
+	for _, data := range reported {
+		if data.GetDeploymentId() != d.GetId() || isDescribed[data.GetPath()] || isConfiguration(tx, d, data) {
+			continue
+		}
+		isDescribed[data.GetPath()] = true
+		detail := fmt.Sprintf("%s in %s, such as %s", amount.Count(data.GetFiles(), "file"), data.GetPath(), path.Base(data.GetExample()))
+		if data.GetFiles() == 1 {
+			detail = "the file " + data.GetExample()
+		}
+		findings = append(findings, &deploymentpb.FindEphemeralDataResponse_Finding{
+			App: d.GetApp().GetApp(), Path: data.GetPath(), Detail: detail, Remedy: ephemeralRemedy(tx, d, data),
+		})
+	}
+	return findings
+}
+
+// isConfiguration reports whether the configuration files that the entrypoint writes explain all files of a finding.
+func isConfiguration(tx *state.Tx, d *deploymentpb.Deployment, data *deploymentpb.EphemeralData) bool {
+	variables, _ := tx.EffectiveConfig(d.GetApp(), d.GetId())
+	var files []string
+	for _, v := range variables {
+		if name := v.GetFile().GetPath(); filekind.IsWithin(data.GetPath(), name) {
+			files = append(files, name)
+		}
+	}
+	return slices.Contains(files, data.GetExample()) && len(files) >= int(data.GetFiles())
+}
+
+// ephemeralRemedy says how the files get into a volume, or how the warning ends.
+func ephemeralRemedy(tx *state.Tx, d *deploymentpb.Deployment, data *deploymentpb.EphemeralData) string {
+	dir, ref := data.GetPath(), d.GetApp()
+	if !plainPath.MatchString(dir) || !plainPath.MatchString(data.GetExample()) && data.GetBesideCode() {
+		return `let the app write them to a volume (see "waypoint help volumes"), or list their directory in disposable_paths`
+	}
+	exec := commandLine("exec", ref)
+	orDispose := fmt.Sprintf(`; if the app may lose them, set disposable_paths = [%q] instead`, dir)
+	if data.GetBesideCode() {
+		return fmt.Sprintf(`save them, as with "%s -- cat %s >%s", add "data:/data" to the app's volumes, and let the app write there`,
+			exec, data.GetExample(), path.Base(data.GetExample())) + orDispose
+	}
+	volume := unusedVolumeName(tx, ref, dir)
+	pack := fmt.Sprintf("%s -- tar -c -C %s .", exec, dir)
+	line := fmt.Sprintf(`add "%s:%s" to the app's volumes`, volume, dir)
+	upload := commandLine("volume cp", workspaceOf(ref))
+	if tx.MachineSettings().GetVolumeCopies() > 1 {
+		create := commandLine("volume create", workspaceOf(ref))
+		return fmt.Sprintf(`run "%s %s && %s | %s - %[2]s:/", then %[5]s`, create, volume, pack, upload, line) + orDispose
+	}
+	// A plain volume exists only once an app has mounted it.
+	return fmt.Sprintf(`run "%s >%s.tar", %s, deploy, and run "%s -replace -yes - %[2]s:/ <%[2]s.tar"`, pack, volume, line, upload) + orDispose
+}
+
+// unusedVolumeName returns a name for the volume of a directory that no volume of the workspace has.
+func unusedVolumeName(tx *state.Tx, ref *apppb.Ref, dir string) string {
+	base := cmp.Or(strings.Trim(notInName.ReplaceAllString(strings.ToLower(path.Base(dir)), "-"), "-"), "data")
+	name := base
+	isTaken := func(v *deploymentpb.Volume) bool {
+		return v.GetWorkspace() == ref.GetWorkspace() && v.GetName() == name
+	}
+	for n := 2; slices.ContainsFunc(tx.Project(ref.GetProject()).GetVolumes(), isTaken); n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
