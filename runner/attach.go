@@ -130,6 +130,8 @@ func (s *attachment) Receive(down *runnerpb.Down) {
 		}
 	case *runnerpb.Down_ReportDisks:
 		s.reportDisks()
+	case *runnerpb.Down_Look:
+		s.answerLook(kind.Look)
 	case *runnerpb.Down_Move:
 		s.stream.Move(kind.Move.GetServerAddrs())
 	}

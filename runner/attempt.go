@@ -206,6 +206,9 @@ func (a *attempt) end(ctx context.Context, err error) {
 	case errors.Is(err, errUnconfirmed):
 		finish.State = jobpb.State_STATE_CANCELED
 		finish.Error = errUnconfirmed.Error()
+	case errors.Is(err, errDataUnconfirmed):
+		finish.State = jobpb.State_STATE_CANCELED
+		finish.Error = errDataUnconfirmed.Error()
 	case errors.Is(cause, errStopped):
 		finish.State = jobpb.State_STATE_FAILED
 		finish.Error = cause.Error()

@@ -30,7 +30,7 @@ func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	f := &projectFolder{temp: temp, source: source}
 	err = s.Stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
 	if err == nil && !f.unchanged && s.attempt.assign.GetGit().GetAutoInit() {
-		err = s.autoInit(f)
+		err = s.autoInit(ctx, f)
 	}
 	if err != nil {
 		s.remove(f)

@@ -256,7 +256,7 @@ func TestEveryAttributeOfAPluginIsConfined(t *testing.T) {
 	countConfined(t, got, plugins.Platforms)
 	countConfined(t, got, plugins.Releasers)
 	want := map[string]int{
-		"docker.Body": 53, "dockerfile.Body": 22, "execbuild.Body": 4, "external.Body": 2, "files.Body": 9, "kubernetes.Body": 64,
+		"docker.Body": 54, "dockerfile.Body": 22, "execbuild.Body": 4, "external.Body": 2, "files.Body": 9, "kubernetes.Body": 64,
 		"kubernetes.ReleaseBody": 17, "local.Body": 7, "pack.Body": 7, "registry.PullBody": 17, "registry.PushBody": 15, "registry.RefBody": 4,
 	}
 	if !maps.Equal(got, want) {

@@ -17,7 +17,7 @@ func (s *attachment) reportDisks() {
 	measure := func() {
 		defer s.runner.measuringDisks.Store(false)
 		own, _ := statedir.Path("") // After an error the path is empty, and is left out.
-		disks := &runnerpb.Disks{}
+		disks := &runnerpb.Disks{Ephemeral: s.runner.ephemeral.Latest()}
 		for _, usage := range diskspace.Of("/", "/var/lib/docker", "/var/lib/containerd", own) {
 			disk := &runnerpb.Disk{Path: shorten.Prefix(usage.Path, maxDiskPath), Used: usage.Used, Free: usage.Free}
 			disks.Disks = append(disks.Disks, disk)

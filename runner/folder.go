@@ -38,8 +38,9 @@ type projectFolder struct {
 	isPreview bool                 // the files are those of a pull request
 	isLimited bool                 // the job must do without the runner's user
 
-	forcesName, isTemplate bool   // see projectfile.Options
-	dockerfile             string // the file for which the job has written a project file, if any
+	forcesName, isTemplate bool     // see projectfile.Options
+	dockerfile             string   // the file for which the job has written a project file, if any
+	warnings               []string // about the sources, if the job has detected how to run them
 }
 
 // localFolder returns the folder on this machine that a job names.

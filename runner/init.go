@@ -85,12 +85,16 @@ func (s initStage) report(review *Review) *jobpb.Report {
 		}
 	}
 	apps := p.project.Names()
+	expected := review.In(p.Registration.GetProtection())
+	if expected.Caveat != "" {
+		expected.Survives = append(expected.Survives, expected.Caveat)
+	}
 	report := &jobpb.Report{
 		Files:    []string{cmp.Or(p.folder.dockerfile, projectfile.FileName)},
 		Apps:     apps[:min(len(apps), maxReportNames)],
-		Survives: s.sentences(review.Survives),
-		Backups:  s.sentences(review.Backups),
-		Warnings: s.sentences(slices.Concat(review.Warnings, warnings)),
+		Survives: s.sentences(expected.Survives),
+		Backups:  s.sentences(expected.Backups),
+		Warnings: s.sentences(slices.Concat(p.folder.warnings, review.Warnings, warnings)),
 		Refused:  s.sentences(refused),
 		Inputs:   reportedInputs(p.project.Inputs),
 		Commit:   p.folder.source.GetCommit(),

@@ -2,6 +2,7 @@ package runner_test
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,11 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/api/apppb"
+	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/internal/git/gittest"
+	"waypoint/internal/ids"
 	"waypoint/runner"
 	"waypoint/test/must"
 )
@@ -149,9 +153,49 @@ func TestRepositoryNeedsOnlyADockerfile(t *testing.T) {
 	if got := b.report(spec); !slices.Equal(got.GetApps(), []string{"shop"}) || got.GetCommit() != commit {
 		t.Errorf("with a Dockerfile: %v", got)
 	}
-	b.failsWith(b.initJob(&projectpb.ApplyProjectRequest{Apps: []string{"web"}}), "waypoint.hcl")
 	repo.Commit(map[string]string{"compose.yaml": "name: other\nservices: {web: {build: .}}"})
 	if got := b.report(spec); !slices.Equal(got.GetApps(), []string{"web"}) {
 		t.Errorf("with a Compose file: %v", got)
 	}
+}
+
+func TestARepositoryGetsTheFilesOfInitUntilTheyAreEdited(t *testing.T) {
+	b := newInitFixture(t)
+	repo := gittest.New(t)
+	repo.Commit(map[string]string{"app.py": "app = Flask(__name__)", "compose.yaml": "services: {db: {image: postgres}}"})
+	spec := b.initJob(&projectpb.ApplyProjectRequest{Source: &gitpb.Source{Url: repo.HTTP("", "", nil), AutoInit: true}})
+	added := func() map[string]string {
+		api := projectpb.NewProjectServiceClient(b.nodes[0].server.Dial(b.User))
+		answer, err := api.GetFiles(t.Context(), &projectpb.GetProjectRequest{Name: "shop"})
+		must.NoError(t, err)
+		return answer.GetFiles().GetTexts()
+	}
+	if got := b.report(spec).GetWarnings(); len(got) != 2 || !strings.Contains(added()["Dockerfile"], "app:app") {
+		t.Errorf("the warnings are %q, and the files %q", got, added())
+	}
+	repo.Commit(map[string]string{"uploads/.keep": ""})
+	if got := b.report(spec).GetBackups(); len(got) != 1 || !strings.Contains(added()["waypoint.hcl"], "uploads:/app/uploads") {
+		t.Errorf("with uploads, the backups are %q, and the files %q", got, added())
+	}
+
+	edited := added()
+	edited["waypoint.hcl"] = strings.Replace(edited["waypoint.hcl"], `app "shop"`, `app "web"`, 1)
+	b.paste(edited)
+	if got := b.report(spec).GetApps(); !slices.Equal(got, []string{"web"}) || !maps.Equal(added(), edited) {
+		t.Errorf("after an edit, the apps are %q, and the files %q", got, added())
+	}
+}
+
+func TestADeployedRepositoryKeepsItsFiles(t *testing.T) {
+	b := newInitFixture(t)
+	repo := gittest.New(t)
+	repo.Commit(map[string]string{"Dockerfile": "FROM ruby\nWORKDIR /rails", "bin/rails": "", "config/database.yml": "adapter: sqlite3"})
+	spec := b.initJob(&projectpb.ApplyProjectRequest{Source: &gitpb.Source{Url: repo.HTTP("", "", nil), AutoInit: true}, Apps: []string{"shop"}})
+	ref := &apppb.Ref{Project: "shop", App: "shop", Workspace: "default"}
+	b.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{Deployment: &deploymentpb.Deployment{Id: ids.New(), App: ref}}})
+	got := b.report(spec)
+	if len(got.GetBackups()) > 0 || len(got.GetWarnings()) != 1 || b.Store.Read().Project("shop").GetAddedFiles() != nil {
+		t.Errorf("want no new volume, and a warning: %v", got)
+	}
+	b.failsWith(b.initJob(&projectpb.ApplyProjectRequest{Apps: []string{"web"}}), "waypoint.hcl")
 }

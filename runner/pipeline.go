@@ -147,6 +147,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if slices.ContainsFunc(apps, func(app *projectfile.App) bool { return len(app.Ports) > 0 }) {
 		defer p.warnOfPorts(ctx, p.AppRef(p.Spec.GetApp()))
 	}
+	if err := warnOfEphemeralData(ctx, p, apps); err != nil {
+		return err
+	}
 	if err := chooseImages(ctx, p, apps); err != nil {
 		return err
 	}

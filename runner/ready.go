@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
@@ -23,6 +24,9 @@ const (
 
 // connectLimit is how long instances may take to connect to the cluster. Afterward each has its own time to start.
 const connectLimit = 30 * time.Second
+
+// pullLimit is how long machines may take to get the image, and pullReport is the time between two lines about that.
+const pullLimit, pullReport = 30 * time.Minute, 10 * time.Second
 
 // readiness waits for the instances of a new deployment.
 type readiness struct {
@@ -40,10 +44,11 @@ type readiness struct {
 	// beforeShow is called before changes of the instances are printed. It may be nil.
 	beforeShow func()
 
-	lastAttached time.Time         // when an instance of a task was last seen connected
-	shown        map[string]string // the line that was printed last, by its subject
-	wasReady     map[string]bool   // the IDs of the instances that have been ready
-	ignored      map[string]bool   // the IDs of the instances of an earlier attempt
+	began, lastPulling time.Time         // when the wait began, and when a machine was last seen pulling the image
+	lastAttached       time.Time         // when an instance of a task was last seen connected
+	shown              map[string]string // the line that was printed last, by its subject
+	wasReady           map[string]bool   // the IDs of the instances that have been ready
+	ignored            map[string]bool   // the IDs of the instances of an earlier attempt
 }
 
 func (d deployment) readiness(platform plugin.Platform) *readiness {
@@ -84,6 +89,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		}
 		return nil, nil
 	}
+	r.began = time.Now()
 	var instances []instance
 	var lookErr error
 	wasExcused := false
@@ -132,7 +138,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 // moreTime returns how much longer the instances get when their time is over, or 0. A task has no time limit while its
 // instances are connected.
 func (r *readiness) moreTime(ctx context.Context, instances []instance) time.Duration {
-	if left := time.Until(r.lastAttached.Add(r.limit)); left > 0 {
+	if left := max(time.Until(r.lastAttached.Add(r.limit)), time.Until(r.lastPulling.Add(r.limit))); left > 0 {
 		return left
 	}
 	isRunning := func(i instance) bool { return !i.ready && (i.id != "" || !r.deployment.GetEntrypoint()) }
@@ -162,6 +168,7 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.notePulls(list)
 	for _, s := range list {
 		switch {
 		case s.Completed && r.deployment.MayEnd():
@@ -176,6 +183,23 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 		}
 	}
 	return instances, nil
+}
+
+// notePulls starts the clocks again while a machine pulls the image, and says how long that has taken.
+func (r *readiness) notePulls(list []plugin.InstanceStatus) {
+	taken := time.Since(r.began)
+	for _, s := range list {
+		if !s.Pulling || taken > pullLimit {
+			continue
+		}
+		r.lastPulling = time.Now()
+		if r.slow != nil {
+			r.slow.began = r.lastPulling
+		}
+		if taken >= pullReport {
+			r.showOnce("pull "+s.Name, fmt.Sprintf("%s: %s, for %s so far", s.Name, s.Reason, amount.Span(taken.Truncate(pullReport))))
+		}
+	}
 }
 
 // fromCluster converts the cluster's rows, and counts the instances that have completed.

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/internal/clock"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 )
@@ -95,6 +96,9 @@ func (s restartStage) run(ctx context.Context) error {
 			if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
 				continue // The deployment was destroyed in the meantime.
 			}
+			if s.Spec.GetForConsole() {
+				return startForConsole(ctx, s.deployment(d))
+			}
 			if err := s.deployment(d).start(ctx); err != nil {
 				return "", err
 			}
@@ -102,4 +106,20 @@ func (s restartStage) run(ctx context.Context) error {
 		}
 		return fmt.Sprintf("%d deployments restored", restored), nil
 	})
+}
+
+// startForConsole starts the containers of a deployment that has crashed, in which its entrypoints then wait.
+func startForConsole(ctx context.Context, d deployment) (string, error) {
+	status, err := d.deployments.Status(ctx, &deploymentpb.StatusRequest{App: d.row.GetApp()})
+	if err != nil {
+		return "", err
+	}
+	serves := len(status.GetApps()) == 1 && status.GetApps()[0].GetReleased().GetId() == d.row.GetId()
+	if !serves || !d.row.GetConsole().IsOpen(clock.Now()) {
+		return "no session waits for a container any longer", nil
+	}
+	if err := d.checkAllowed(); err != nil {
+		return "", err
+	}
+	return "a session waits for the container", d.restore(ctx, &plugin.RestoreRequest{AfterCrash: true})
 }

@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/runner/outlook"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/eval"
@@ -13,8 +14,7 @@ import (
 
 // Review is what "waypoint init" and init jobs find out about a project that has no mistakes.
 type Review struct {
-	Outlook
-	Demands map[string]plugin.Demands // by app
+	outlook.Facts
 	// Warnings name the settings without which apps confirm writes that are not in their volumes yet.
 	Warnings []string
 
@@ -61,8 +61,7 @@ func ReviewProject(project *projectfile.Project, plugins *plugin.Table, options 
 		}
 	}
 	r.Values = check(eval.Unknown{Variables: unknown})
-	r.Demands = DemandsOf(project, project.Apps, plugins)
-	r.Outlook = outlookOf(project, DurabilityOf(project, plugins), r.Demands)
+	r.Facts = outlook.Facts{Project: project, Durability: DurabilityOf(project, plugins), Demands: DemandsOf(project, project.Apps, plugins)}
 	r.Warnings = bufferedWrites(project, apps, plugins)
 	return r, nil
 }

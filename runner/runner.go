@@ -22,6 +22,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/runner/databases"
 	"waypoint/runner/engine"
+	"waypoint/runner/ephemeral"
 	"waypoint/runner/images"
 	"waypoint/runner/plugin"
 	"waypoint/runner/standby"
@@ -92,6 +93,7 @@ type Runner struct {
 	registry    *images.Registry         // nil if this runner serves no images
 	standby     *standby.Standby         // is set by Run
 
+	ephemeral      ephemeral.Finder
 	measuringDisks atomic.Bool // reportDisks is measuring, or hangs
 
 	mu        sync.Mutex
@@ -191,6 +193,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		background.Go(func() { _ = r.standby.Run(running) }) // Run ends only when its context does.
 		background.Go(func() { r.restoreLost(running) })
 		background.Go(func() { r.watchVolumes(running) })
+		background.Go(func() { r.ephemeral.Run(running) })
 		if r.swarm != nil {
 			background.Go(func() { r.swarm.run(running) })
 			usesRealEngine := r.config.Swarm.Engine == nil

@@ -1,15 +1,19 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/internal/statedir"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/starter"
 )
 
 // openStored writes the project's stored files to a temporary folder.
@@ -34,11 +38,21 @@ func (s fetchStage) openStored() (*projectFolder, error) {
 }
 
 // autoInit lets a checkout do without a project file. See gitpb.Source.AutoInit.
-func (s fetchStage) autoInit(f *projectFolder) error {
+func (s fetchStage) autoInit(ctx context.Context, f *projectFolder) error {
 	f.forcesName = true
-	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.assign.GetProjectVariables(), Given: s.Spec.GetVariables()})
-	if _, err := os.Lstat(path); err == nil {
+	if _, err := os.Lstat(filepath.Join(f.path, projectfile.FileName)); err == nil {
 		return nil
+	}
+	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.assign.GetProjectVariables(), Given: s.Spec.GetVariables()})
+	hasComposeFiles := path == f.path
+	added := s.attempt.assign.GetAddedFiles().GetTexts()
+	switch {
+	case s.Registration.GetProposesFiles() && (!hasComposeFiles || starter.LaptopFile(f.path) != ""):
+		return s.proposeFiles(ctx, f)
+	case len(added) > 0 && !s.Registration.GetProposesFiles():
+		return s.addFiles(f, added)
+	case hasComposeFiles:
+		return s.withdrawFiles(ctx)
 	}
 	name := s.Spec.GetProject()
 	isOther := func(app string) bool { return app != name }
@@ -52,8 +66,57 @@ func (s fetchStage) autoInit(f *projectFolder) error {
 	}
 	s.Printf("there is no %s, so app %s is built from the %s\n", projectfile.FileName, name, dockerfile)
 	f.dockerfile = dockerfile
+	f.warnings = starter.StorageWarnings(f.path)
 	text := projectfile.DockerTemplate(name, name, dockerfile)
 	return writeTexts(f.path, map[string]string{projectfile.FileName: text})
+}
+
+// proposeFiles adds what "waypoint init" would write, and stores it for the project's further jobs.
+func (s fetchStage) proposeFiles(ctx context.Context, f *projectFolder) error {
+	proposal, err := starter.For(f.path, s.Spec.GetProject())
+	if err != nil {
+		return err
+	}
+	if proposal.IsExample {
+		return errs.New(errs.NotFound, "the repository has no %s, Compose file or Dockerfile in /%s, and no sources of a known "+
+			"kind: add one, or name the directory that has one", projectfile.FileName, f.source.GetPath())
+	}
+	texts := map[string]string{projectfile.FileName: proposal.Text}
+	for _, file := range proposal.Files {
+		texts[file.Name] = file.Text
+	}
+	if !maps.Equal(texts, s.attempt.assign.GetAddedFiles().GetTexts()) {
+		req := &projectpb.ApplyProjectRequest{Name: s.Spec.GetProject(), Files: &projectpb.Files{Texts: texts}}
+		if _, err := s.projects.ApplyProject(ctx, req); err != nil {
+			return fmt.Errorf("store the project's files: %w", err)
+		}
+	}
+	s.Printf("the repository has no %s, so it gets one %s\n", projectfile.FileName, proposal.About)
+	f.warnings = proposal.Warnings
+	for _, warning := range f.warnings {
+		s.Printf("Warning: %s\n", warning)
+	}
+	return s.addFiles(f, texts)
+}
+
+// withdrawFiles deletes the files that were proposed before the repository got its Compose files.
+func (s fetchStage) withdrawFiles(ctx context.Context) error {
+	if s.attempt.assign.GetAddedFiles() == nil {
+		return nil
+	}
+	_, err := s.projects.ApplyProject(ctx, &projectpb.ApplyProjectRequest{Name: s.Spec.GetProject(), DeleteFiles: true})
+	return err
+}
+
+// addFiles writes those of the project's added files that the commit lacks.
+func (s fetchStage) addFiles(f *projectFolder, texts map[string]string) error {
+	texts = maps.Clone(texts)
+	maps.DeleteFunc(texts, func(name, _ string) bool {
+		_, err := os.Lstat(filepath.Join(f.path, name))
+		return err == nil
+	})
+	s.Printf("adding the files that the cluster keeps for the project: %s\n", strings.Join(slices.Sorted(maps.Keys(texts)), ", "))
+	return writeTexts(f.path, texts)
 }
 
 // writeTexts writes files by their names, and none outside of the directory.

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 )
 
@@ -69,6 +71,50 @@ func (Images) Tag(ctx context.Context, name, additional string) error {
 		return errs.New(errs.Invalid, "tag image %s as %s: %w", name, additional, err)
 	}
 	return nil
+}
+
+// pushedDigest matches the message with which an engine ends a push.
+var pushedDigest = regexp.MustCompile(`digest: (sha256:[0-9a-f]{64})`)
+
+// PushBuilt pushes an image to a registry that needs no login, and returns the digest of its manifest. It refuses an image
+// without the label of a build, because only that label lets a registry remove the manifest with its workspace.
+func (Images) PushBuilt(ctx context.Context, name, target string, output io.Writer) (digest string, err error) {
+	e, err := Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer e.Close()
+	found, err := e.ImageInspect(ctx, name)
+	// An image without another tag would be deleted together with the target.
+	if err != nil || found.Config == nil || found.Config.Labels[image.BuildLabel] == "" || len(found.RepoTags) == 0 {
+		return "", errs.New(errs.Unimplemented, "%s is not the result of a build", name)
+	}
+	if _, err := e.ImageTag(ctx, client.ImageTagOptions{Source: found.ID, Target: target}); err != nil {
+		return "", fmt.Errorf("tag image %s: %w", name, err)
+	}
+	defer func() { _, _ = e.ImageRemove(context.WithoutCancel(ctx), target, client.ImageRemoveOptions{}) }()
+	fmt.Fprintf(output, "the engine pushes the new layers of %s\n", name)
+	const noLogin = "e30=" // Older engines need a login, so this is "{}" in base64.
+	messages, err := e.ImagePush(ctx, target, client.ImagePushOptions{RegistryAuth: noLogin})
+	if err != nil {
+		return "", err
+	}
+	defer messages.Close()
+	for message, err := range messages.JSONMessages(ctx) {
+		if err != nil {
+			return "", err
+		}
+		if message.Error != nil {
+			return "", errors.New(message.Error.Message)
+		}
+		if match := pushedDigest.FindStringSubmatch(message.Status); match != nil {
+			digest = match[1]
+		}
+	}
+	if digest == "" {
+		return "", errors.New("the engine has named no digest")
+	}
+	return digest, nil
 }
 
 // unpackFailure begins the ordinary message with which containerd's image store reports an image that it has kept but

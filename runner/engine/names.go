@@ -25,6 +25,7 @@ const (
 	LabelSettings   = "waypoint.settings"   // a digest of the settings, which shows whether they have changed
 	LabelExclusive  = "waypoint.exclusive"  // what only one deployment can use at a time: "volume data,port 8080"
 	LabelMoving     = "waypoint.moving"     // "true" while a service's instances move: see Service.Restrict
+	LabelDisposable = "waypoint.disposable" // the paths whose files the app may lose, one in each line
 	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
 
 	// OnlyOwnNames is the value of LabelNames if the entrypoint writes only its app's own names, or configuration files.

@@ -113,6 +113,9 @@ func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus
 		if newest.Status.State == swarm.TaskStateStarting && settled && keepsHealthcheck(newest) {
 			return starting("the image's health check has not passed"), ""
 		}
+		if newest.Status.State == swarm.TaskStatePreparing && newest.Status.Err == "" {
+			return plugin.InstanceStatus{State: plugin.InstanceStarting, Reason: "its machine pulls the image", Pulling: true}, ""
+		}
 		return starting(newest.Status.Err), "" // The error may be "no suitable node", for example.
 	}
 	last := &ended[0]

@@ -29,6 +29,8 @@ type InstanceStatus struct {
 	Reason string
 	// Output has the instance's last lines, if it may have ended before the cluster got them.
 	Output string
+	// Pulling says that the instance's machine is getting its image, which does not count as a part of its start.
+	Pulling bool
 	// Completed says that the instance has exited with code 0, and is not started again.
 	Completed bool
 	// Exits is how often a failed instance has exited, if the platform keeps starting it. Otherwise it is 0.
@@ -102,8 +104,10 @@ type RestoreRequest struct {
 	ShareData bool
 	// Undo says that the instances were stopped for another deployment, which has failed. Nothing may then keep them
 	// from starting.
-	Undo   bool
-	Output io.Writer
+	Undo bool
+	// AfterCrash also starts the instances that their restart policy has left stopped.
+	AfterCrash bool
+	Output     io.Writer
 }
 
 // Suspender is a Platform that stops the instances of a deployment which no longer serves, and

@@ -56,6 +56,7 @@ func libraries() []library {
 		{"golang.org/x/time", "token buckets"},
 		{"github.com/oauth2-proxy/mockoidc", "an OpenID Connect provider, in tests"},
 		{"github.com/golang-jwt/jwt/v5", "the claims of its users"},
+		{"github.com/Masterminds/semver/v3", "the ranges of versions in package.json, pyproject.toml and composer.json"},
 		{"github.com/docker/go-units", "sizes such as 256MB"},
 		{"github.com/BurntSushi/toml", "the files of buildpacks, such as project.toml"},
 		{"github.com/opencontainers/image-spec", "the platforms that the client of Docker engines takes"},
@@ -255,6 +256,9 @@ func manyMethods() map[string]string {
 		"runner/projectfile/compose.coolify": "most of them it embeds from the reader of Compose files",
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",
 		"runner/projectfile/eval.Evaluator":  "most implement one function of expressions, and share its budget",
+
+		"runner/projectfile/starter.server":  "the steps that frameworks combine into one plan; each language has its own file",
+		"runner/projectfile/starter.sources": "a method for each question about the same files; each language has its own file",
 
 		"runner/plugin/docker/storage.locator": "where a deployment can run follows from its volumes, copies and placement, each in its file",
 

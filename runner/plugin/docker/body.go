@@ -2,8 +2,10 @@ package docker
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/container"
 
@@ -47,6 +49,9 @@ type Body struct {
 	Binds []string `hcl:"binds,optional"`
 	// ScratchPath lists directories for temporary files, which are kept in memory. There are none by default.
 	ScratchPath []string `hcl:"scratch_path,optional"`
+	// DisposablePaths lists directories whose files the app may lose with its container. They get no warning about
+	// [data outside of volumes](../guides/volumes.md#data-outside-of-volumes). There are none by default.
+	DisposablePaths []string `hcl:"disposable_paths,optional" json:",omitempty"`
 	// KeepFiles makes [the app's changes to configuration files](../guides/configuration.md#files-that-the-app-changes)
 	// last. It maps the path of each file to a path in a volume. By default, such changes are lost at the next start.
 	KeepFiles map[string]string `hcl:"keep_files,optional" json:",omitempty"`
@@ -165,6 +170,11 @@ func (b *Body) check(app plugin.App) error {
 	}
 	if err := cmp.Or(b.tuning().check(), b.checkAccess(app.Name), b.checkKeptFiles()); err != nil {
 		return err
+	}
+	for _, dir := range b.DisposablePaths {
+		if !path.IsAbs(dir) || path.Clean(dir) != dir || strings.Contains(dir, "\n") {
+			return errs.New(errs.Invalid, `use "docker": disposable_paths needs absolute paths such as "/app/thumbnails", not %q`, dir)
+		}
 	}
 	if b.MemoryReservation != "" && b.reservedMemory() == 0 {
 		return errs.New(errs.Invalid,

@@ -265,6 +265,13 @@ func (Platform) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
 				return err
 			}
 		}
+		if s, isService := found.(service); isService && req.AfterCrash {
+			tasks, err := s.Tasks(ctx)
+			if err != nil || !s.GivenUp(tasks) {
+				return err
+			}
+			return s.Revive(ctx)
+		}
 		if s, isService := found.(service); isService && !req.Undo && s.Replicas() == 0 {
 			// A rollback starts another version on the data, just as a deployment does.
 			_, err := s.run(ctx, req.Output, func(bool) error { return s.snapshot(ctx) })

@@ -265,6 +265,9 @@ func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
 	if len(external) > 0 {
 		all[storage.LabelExternal] = strings.Join(external, ",")
 	}
+	if len(body.DisposablePaths) > 0 {
+		all[engine.LabelDisposable] = strings.Join(body.DisposablePaths, "\n")
+	}
 	if len(body.plan.Shared) > 0 {
 		all[labelShared] = "volume " + strings.Join(body.plan.Shared, ",volume ")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"waypoint/internal/amount"
 	"waypoint/internal/backoff"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
@@ -23,7 +24,9 @@ const (
 	// labelPull is on a service that only prepares machines for a deployment. Its value names the app.
 	labelPull = "waypoint.pull"
 	// pullLimit is how long a job waits for these machines.
-	pullLimit = 5 * time.Minute
+	pullLimit = 30 * time.Minute
+	// pullReport is the time between two lines about that wait.
+	pullReport = 10 * time.Second
 	// assignLimit is how long the swarm may take to choose them.
 	assignLimit = 10 * time.Second
 	// holdLimit ends a task of holdingTask whose runner is lost.
@@ -168,6 +171,7 @@ func pullOn(
 		return t.DesiredState == swarm.TaskStateRunning && !hasStarted
 	}
 	began := time.Now()
+	nextReport := pullReport
 	for pause := backoff.New(100*time.Millisecond, time.Second); pause.Wait(limited) == nil; {
 		tasks, err := s.Tasks(limited)
 		if err != nil || (len(tasks) > 0 && !slices.ContainsFunc(tasks, isPulling)) {
@@ -175,6 +179,11 @@ func pullOn(
 		}
 		if len(tasks) == 0 && time.Since(began) > assignLimit {
 			return errors.New("the swarm has found no machine for the app")
+		}
+		if time.Since(began) >= nextReport {
+			pulling := slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !isPulling(t) })
+			fmt.Fprintf(req.Output, "pulling the image on %s, for %s so far\n", amount.Count(len(pulling), "machine"), amount.Span(nextReport))
+			nextReport += pullReport
 		}
 	}
 	return limited.Err()

@@ -3,7 +3,14 @@ package registry
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"slices"
+	"strings"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"waypoint/errs"
 	"waypoint/runner/plugin"
@@ -90,4 +97,46 @@ func checkLoopback(ctx context.Context) error {
 				`start "waypoint runner agent -swarm" on this machine, or add a registry block`, err)
 	}
 	return conn.Close()
+}
+
+// pusher is an Engine that can push the images that it has built.
+type pusher interface {
+	// PushBuilt pushes an image under another name, and returns the digest of its manifest. The error has the kind
+	// Unimplemented for an image that Waypoint has not built.
+	PushBuilt(ctx context.Context, name, target string, output io.Writer) (digest string, err error)
+}
+
+// pushedByEngine lets the engine push a built image to the loopback registry, and returns the image from there. An engine
+// exports only whole images, but pushes only the layers that a registry lacks. The result is nil if the image has to be
+// exported.
+func (p Push) pushedByEngine(ctx context.Context, req *plugin.PushRequest, target name.Tag) remote.Taggable {
+	engine, canPush := p.Engine.(pusher)
+	built := req.Artifact
+	isInEngine := built.Image != nil && !built.Image.Pushed && built.Values["archive"] == ""
+	if !canPush || !isInEngine || target.RegistryStr() != LoopbackAddr {
+		return nil
+	}
+	digest, err := engine.PushBuilt(ctx, built.Image.Name, target.String(), req.Output)
+	if errs.Is(err, errs.Unimplemented) {
+		return nil
+	}
+	var content remote.Taggable
+	if err == nil {
+		content, err = p.fetch(ctx, &plugin.Artifact{Image: &plugin.Image{Name: target.String(), Digest: digest}})
+	}
+	if err != nil {
+		fmt.Fprintf(req.Output, "the engine cannot push the new layers by itself: %v\n", err)
+		return nil
+	}
+	single, isSingle := content.(v1.Image)
+	if !isSingle || hasZstdLayer(single) { // The export drops attestations, and uses a compression that all engines read.
+		return nil
+	}
+	return single
+}
+
+func hasZstdLayer(image v1.Image) bool {
+	manifest, err := image.Manifest()
+	isZstd := func(layer v1.Descriptor) bool { return strings.HasSuffix(string(layer.MediaType), "zstd") }
+	return err != nil || slices.ContainsFunc(manifest.Layers, isZstd)
 }

@@ -78,7 +78,10 @@ func (p Push) push(ctx context.Context, req *plugin.PushRequest, body *PushBody)
 	if err != nil {
 		return nil, err
 	}
-	content, err := p.open(ctx, req, temp.Path)
+	content := p.pushedByEngine(ctx, req, target)
+	if content == nil {
+		content, err = p.open(ctx, req, temp.Path)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -153,6 +153,7 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 	w.text("restart", s.restart())
 	w.set("max_restarts", s.maxRestarts(port != nil))
 	storage.writeMounts(w)
+	s.writeDisposable(w)
 	w.set("networks", list(s.externalNetworks(), quote))
 	if len(storage.files) > 0 {
 		env.own["WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"] = `"1"`

@@ -320,3 +320,18 @@ func (s *service) content(from types.FileObjectConfig, where ...string) string {
 	}
 	return ""
 }
+
+// disposableKey is a setting in the extension of a service, and an attribute of its platform.
+const disposableKey = "disposable_paths"
+
+func (s *service) writeDisposable(w *writer) {
+	values, isList := s.setting(disposableKey).([]any)
+	if !isList && s.setting(disposableKey) != nil {
+		values = []any{s.setting(disposableKey)}
+	}
+	var paths []string
+	for _, value := range values {
+		paths = append(paths, fmt.Sprint(value))
+	}
+	w.set(disposableKey, list(paths, s.vars.expression))
+}

@@ -1,4 +1,6 @@
-package runner
+// Package outlook says what a project survives and what has backups, from its file and from how its cluster protects
+// data. It must not know jobs, or how its sentences are shown.
+package outlook
 
 import (
 	"fmt"
@@ -6,58 +8,109 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/api/projectpb"
 	"waypoint/internal/mobility"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
 
-// Outlook says what a project survives, as far as its file tells.
+// quorum is how many machines a cluster needs to go on without one.
+const quorum = 3
+
+// Outlook says what a project survives.
 type Outlook struct {
 	Survives, Backups []string // sentences
 	NoBackup          []string // the names of the volumes and the paths of the directories that have no backup
+	Caveat            string   // a sentence about what no setting protects; empty without containers
 }
 
-// outlookOf returns the outlook of a project. The maps are by the names of apps.
-func outlookOf(
-	project *projectfile.Project, durability map[string]plugin.Durability, demands map[string]plugin.Demands,
-) Outlook {
-	var o Outlook
-	var databaseApps []string
-	if project.Translation != nil {
-		databaseApps = project.Translation.DatabaseApps
+// Facts describe a project. The maps are by the names of apps.
+type Facts struct {
+	Project    *projectfile.Project
+	Durability map[string]plugin.Durability
+	Demands    map[string]plugin.Demands
+}
+
+// In returns the outlook of the project in a cluster. If that is nil, the sentences name their conditions.
+func (f Facts) In(cluster *projectpb.Protection) Outlook {
+	var databases, databaseApps []string
+	if f.Project.Translation != nil {
+		databaseApps = f.Project.Translation.DatabaseApps
 	}
-	backedUp := map[string]bool{}
-	for _, app := range project.Apps {
+	for _, db := range f.Project.Databases {
+		databases = append(databases, db.Name)
+	}
+	o := f.backups(cluster)
+	o.Survives = slices.Concat(
+		f.appsSurvive(cluster),
+		about(databases, survivesLoss(cluster, "with three members on three machines")),
+		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
+			databasesAdvice(f.Project)),
+	)
+	if len(f.Durability) > 0 {
+		o.Caveat = `Files that an app writes outside of its volumes are lost with each deployment. ` +
+			`"waypoint status" names those that look like data.`
+	}
+	return o
+}
+
+// survivesLoss ends the sentence about something that other machines can take over, under a condition.
+func survivesLoss(cluster *projectpb.Protection, condition string) string {
+	switch machines := cluster.GetMachines(); {
+	case machines == 0:
+		return "a crash, a reboot and, " + condition + ", the loss of a machine."
+	case machines < quorum:
+		return fmt.Sprintf("a crash and a reboot. The loss of a machine needs %d machines, and the cluster has %d.", quorum, machines)
+	}
+	return "a crash, a reboot and the loss of a machine."
+}
+
+// backups returns the parts of the outlook that are about backups.
+func (f Facts) backups(cluster *projectpb.Protection) (o Outlook) {
+	hasBlock, isLeftOut := map[string]bool{}, map[string]bool{}
+	for _, app := range f.Project.Apps {
 		for _, backup := range app.Backups {
-			backedUp[backup.Volume] = true
+			hasBlock[backup.Volume] = true
 		}
 	}
-	for _, lasting := range durability {
+	for _, v := range f.Project.Volumes {
+		isLeftOut[v.Name] = v.NoBackup
+	}
+	var inBucket, onMachines []string
+	for _, lasting := range f.Durability {
 		for _, place := range lasting.Data {
-			if !backedUp[place.Volume] {
+			switch {
+			case hasBlock[place.Volume]:
+			case cluster.GetHasBucket() && place.Volume != "" && !isLeftOut[place.Volume]:
+				inBucket = append(inBucket, place.Name)
+			default:
 				o.NoBackup = append(o.NoBackup, place.Name)
 			}
 		}
 	}
-	o.NoBackup = slices.Compact(slices.Sorted(slices.Values(o.NoBackup)))
-	var databases, withoutBucket []string
-	for _, db := range project.Databases {
-		databases = append(databases, db.Name)
-		if db.Backup.Store.GetBucket() == "" {
-			withoutBucket = append(withoutBucket, db.Name)
+	for _, db := range f.Project.Databases {
+		switch {
+		case db.Backup.Store.GetBucket() != "":
+		case cluster.GetHasBucket() && !db.NoBackup:
+			inBucket = append(inBucket, db.Name)
+		default:
+			onMachines = append(onMachines, db.Name)
 		}
 	}
-	o.Survives = slices.Concat(
-		appsSurvive(project, durability, demands),
-		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
-		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
-			databasesAdvice(project)),
-	)
+	o.NoBackup = slices.Compact(slices.Sorted(slices.Values(o.NoBackup)))
+	if cluster.GetHasBucket() {
+		o.Backups = slices.Concat(
+			about(slices.Compact(slices.Sorted(slices.Values(inBucket))), "backups in the cluster's bucket."),
+			about(o.NoBackup, "no backup. The bucket gets neither directories of a machine, nor volumes with backup = false."),
+			about(onMachines, "backups only on the machines of the database, because of backup = false."),
+		)
+		return o
+	}
 	o.Backups = slices.Concat(
 		about(o.NoBackup, `no backup block. "waypoint backup setup" backs up all volumes, but no directory of a machine.`),
-		about(withoutBucket, `backups only on the machines of the database, unless you run "waypoint backup setup".`),
+		about(onMachines, `backups only on the machines of the database, unless you run "waypoint backup setup".`),
 	)
-	if project.Translation != nil && len(o.NoBackup) == 0 {
+	if f.Project.Translation != nil && len(o.NoBackup) == 0 {
 		o.Backups = append(o.Backups, `What an image keeps in a VOLUME has no backup, unless you run "waypoint backup setup".`)
 	}
 	return o
@@ -77,10 +130,9 @@ func databasesAdvice(project *projectfile.Project) string {
 }
 
 // appsSurvive returns sentences that say what the apps survive.
-func appsSurvive(
-	project *projectfile.Project, durability map[string]plugin.Durability, demands map[string]plugin.Demands,
-) []string {
-	moves := volumesMove(project, durability)
+func (f Facts) appsSurvive(cluster *projectpb.Protection) []string {
+	project, durability, demands := f.Project, f.Durability, f.Demands
+	moves := f.volumesMove(cluster)
 	var stateless, withCopies, placed, tied, pinned, standalone, fragile []string
 	for _, app := range project.Apps {
 		lasting, isKnown := durability[app.Name]
@@ -108,9 +160,8 @@ func appsSurvive(
 		}
 	}
 	return slices.Concat(
-		about(stateless, "a crash, a reboot and, in a cluster of several machines, the loss of a machine."),
-		about(withCopies, `a crash, a reboot and, only in a cluster made with "waypoint machine init", `+
-			`the loss of a machine.`),
+		about(stateless, survivesLoss(cluster, "in a cluster of several machines")),
+		about(withCopies, survivesLoss(cluster, `only in a cluster made with "waypoint machine init"`)),
 		about(placed, "a crash and a reboot, but not the loss of the machine unless another one matches the placement."),
 		about(tied, "a crash and a reboot, but not the loss of the one machine that has the data."),
 		about(pinned, "a crash and a reboot, but not the loss of the machine, because a bind keeps the app there."),
@@ -121,15 +172,17 @@ func appsSurvive(
 
 // volumesMove says for each volume of a project whether another machine can take it over. An app that is tied to its
 // machine keeps its volumes there, and these tie the other apps that mount them.
-func volumesMove(project *projectfile.Project, durability map[string]plugin.Durability) map[string]bool {
+func (f Facts) volumesMove(cluster *projectpb.Protection) map[string]bool {
+	project, durability := f.Project, f.Durability
+	hasCopiesByDefault := cluster.GetMachines() == 0 || cluster.GetVolumeCopies() > 1
 	moves := map[string]bool{}
 	for _, lasting := range durability {
 		for _, name := range lasting.Volumes {
-			moves[name] = true
+			moves[name] = hasCopiesByDefault
 		}
 	}
 	for _, v := range project.Volumes {
-		moves[v.Name] = v.Copies != 1
+		moves[v.Name] = v.Copies > 1 || (v.Copies != 1 && hasCopiesByDefault)
 	}
 	for changed := true; changed; {
 		changed = false

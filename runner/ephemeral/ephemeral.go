@@ -1,0 +1,165 @@
+// Package ephemeral finds the data that apps have written outside of their volumes, and lose with their containers. It
+// asks the Docker engine of this machine what has changed in the containers' writable layers.
+//
+// It must not know which deployments serve, or what users are told.
+package ephemeral
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/internal/task"
+	"waypoint/runner/engine"
+)
+
+const (
+	// LookLimit is how long a look may take that somebody waits for.
+	LookLimit = 5 * time.Second
+	// containerLimit is how long the regular look waits for one container.
+	containerLimit = 30 * time.Second
+	// minPause is the shortest pause between two regular looks.
+	minPause = 30 * time.Second
+	// pauseFactor makes a pause this many times as long as the look before it, which keeps the engine's work small.
+	pauseFactor = 100
+	// maxFindings is the limit of the lists in the API.
+	maxFindings = 64
+)
+
+// Finder looks at the containers of apps. Its zero value is ready for use.
+type Finder struct {
+	mu    sync.Mutex
+	known map[string]result // by the ID of a container
+}
+
+// result is what a look at one container has found.
+type result struct {
+	size int64 // of the writable layer, in bytes
+	data []*deploymentpb.EphemeralData
+}
+
+// Run looks at all containers regularly, until ctx ends. A machine need not have an engine.
+func (f *Finder) Run(ctx context.Context) {
+	for pause := minPause; task.Sleep(ctx, pause) == nil; {
+		began := time.Now()
+		_, _ = f.look(ctx, func(string) bool { return true }) // The next look may succeed.
+		pause = max(minPause, pauseFactor*time.Since(began))
+	}
+}
+
+// Latest returns what the last looks have found.
+func (f *Finder) Latest() (found []*deploymentpb.EphemeralData) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(f.known)) {
+		found = append(found, f.known[id].data...)
+	}
+	return found[:min(len(found), maxFindings)]
+}
+
+// Look looks at the containers of some deployments now, for at most LookLimit. For a container that it cannot look at,
+// it returns what it has found there earlier. A machine without an engine has no containers.
+func (f *Finder) Look(ctx context.Context, deploymentIDs []string) (found []*deploymentpb.EphemeralData, isComplete bool) {
+	ctx, cancel := context.WithTimeout(ctx, LookLimit)
+	defer cancel()
+	isWanted := func(id string) bool { return slices.Contains(deploymentIDs, id) }
+	found, isComplete = f.look(ctx, isWanted)
+	return found[:min(len(found), maxFindings)], isComplete
+}
+
+func (f *Finder) look(ctx context.Context, isWanted func(deploymentID string) bool) (found []*deploymentpb.EphemeralData, isComplete bool) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return nil, ctx.Err() == nil
+	}
+	defer e.Close()
+	running, err := e.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", engine.LabelDeployment)})
+	if err != nil {
+		return nil, false
+	}
+	f.forgetAllBut(running.Items)
+	isComplete = true
+	for _, c := range running.Items {
+		if c.Labels[engine.LabelDatabase] != "" || !isWanted(c.Labels[engine.LabelDeployment]) {
+			continue
+		}
+		data, err := f.refresh(ctx, e, c.ID)
+		found = append(found, data...)
+		isComplete = isComplete && (err == nil || errdefs.IsNotFound(err))
+	}
+	return found, isComplete
+}
+
+func (f *Finder) forgetAllBut(running []container.Summary) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	kept := map[string]result{}
+	for _, c := range running {
+		kept[c.ID] = f.known[c.ID]
+	}
+	f.known = kept
+}
+
+// refresh returns the data of a container. Together with an error, it returns the earlier result.
+func (f *Finder) refresh(ctx context.Context, e *engine.Engine, id string) ([]*deploymentpb.EphemeralData, error) {
+	ctx, cancel := context.WithTimeout(ctx, containerLimit)
+	defer cancel()
+	f.mu.Lock()
+	last := f.known[id]
+	f.mu.Unlock()
+	inspected, err := e.ContainerInspect(ctx, id, client.ContainerInspectOptions{Size: true})
+	if err != nil {
+		return last.data, err
+	}
+	c := inspected.Container
+	// The engine measures only the writable layer, whereas it compares all files of the image to list the changes.
+	if c.SizeRw != nil && *c.SizeRw == last.size {
+		return last.data, nil
+	}
+	diff, err := e.ContainerDiff(ctx, id, client.ContainerDiffOptions{})
+	if err != nil {
+		return last.data, err
+	}
+	written := layerOf(c, diff.Changes)
+	written.stat = func(name string) (container.PathStat, bool) {
+		found, err := e.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: name})
+		return found.Stat, err == nil
+	}
+	next := result{data: written.data()}
+	if ctx.Err() != nil {
+		return last.data, ctx.Err()
+	}
+	for _, data := range next.data {
+		data.DeploymentId = c.Config.Labels[engine.LabelDeployment]
+	}
+	next.size = *cmp.Or(c.SizeRw, new(int64))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.known[id] = next
+	return next.data, nil
+}
+
+func layerOf(c container.InspectResponse, changes []container.FilesystemChange) layer {
+	l := layer{changes: changes, workdir: path.Join("/", c.Config.WorkingDir)}
+	if declared := c.Config.Labels[engine.LabelDisposable]; declared != "" {
+		l.ignored = strings.Split(declared, "\n")
+	}
+	for _, mount := range c.Mounts {
+		l.ignored = append(l.ignored, mount.Destination)
+	}
+	for _, text := range []string{c.Created, c.State.StartedAt} {
+		start, _ := time.Parse(time.RFC3339Nano, text) // Without the time, no file counts as generated at a start.
+		l.starts = append(l.starts, start)
+	}
+	return l
+}
