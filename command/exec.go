@@ -27,6 +27,7 @@ type execFlags struct {
 	stdin      bool
 	tty        bool
 	both       bool // -it
+	console    bool // see execpb.Open
 	instance   string
 	deployment string
 	scope      *cli.Scope
@@ -82,6 +83,7 @@ func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find d
 		if open.DeploymentId, err = deploymentID(ctx, api, ref, e.deployment); err != nil {
 			return err
 		}
+		open.Console = e.console
 		if open.InstanceId == "" && open.DeploymentId == "" && find != nil {
 			if open.DeploymentId, err = find(ctx, api, ref); err != nil {
 				return err
@@ -126,14 +128,19 @@ list" lists past sessions.`,
 func runCommand() *cli.Command {
 	f := cli.NewFlags()
 	e := newExecFlags(f, "newest, released or not")
+	e.console = true
 	return &cli.Command{
 		Synopsis: "Run a task in an instance of the newest version",
 		Args:     "-- COMMAND [ARG...]",
 		Help: `It does by hand what before_release does in the project file: for example, it migrates the
 database between "waypoint deploy" and "waypoint release". The exit code is that of the command.
 
-"waypoint exec" is the same for the version that serves.`,
-		Examples: `waypoint run -- rake db:migrate`,
+If the app has crashed, the command gets a container with the version's variables and volumes. The app does not
+start until the command has ended.
+
+"waypoint exec" is the same for an instance that serves now.`,
+		Examples: `waypoint run -- rake db:migrate
+			waypoint run -it -- sh`,
 		Flags:    f,
 		Signals:  true,
 		Verbatim: true,
@@ -172,7 +179,9 @@ func runExec(ctx context.Context, env *cli.Env, cc cli.Conn, open *execpb.Open) 
 		sigs = append(sigs, syscall.SIGWINCH)
 	}
 	raw := open.GetTty() && open.GetStdin() && env.Terminal.Is(env.Stdin)
+	lineEnd := "\n"
 	if raw {
+		lineEnd = "\r\n"
 		restore, err := env.Terminal.Raw(env.Stdin)
 		if err != nil {
 			return fmt.Errorf("exec: set the terminal to raw mode: %w", err)
@@ -181,6 +190,7 @@ func runExec(ctx context.Context, env *cli.Env, cc cli.Conn, open *execpb.Open) 
 	} else if env.Terminal.Is(env.Stderr) {
 		cfg.Notice = func(text string) { fmt.Fprintln(env.Stderr, output.Escape(text)) }
 	}
+	cfg.Waiting = func(text string) { fmt.Fprint(env.Stderr, output.Escape(text), lineEnd) }
 	signals, stop := env.Signals(sigs...)
 	defer stop()
 	cfg.Signals = signals

@@ -20,6 +20,7 @@ import (
 	"waypoint/runner/databases"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/compose"
+	"waypoint/runner/projectfile/starter"
 )
 
 // initFlags are the flags of "waypoint init".
@@ -52,10 +53,11 @@ func initCommand() *cli.Command {
 		Synopsis: "Create or check a project file, register the project",
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
 Compose files, Dockerfile, Procfile, server or static site that is here, or else with an example app.
-For Django, Flask, FastAPI, Rails, Laravel, PHP, Next.js, Node.js and Go, it also writes a Dockerfile.
-It overwrites no file. It reports what "waypoint up" would
-refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can
-run. If Compose files have a mistake, it writes nothing.
+For apps in Python, Ruby, PHP, JavaScript and Go, it also writes a Dockerfile, and adds their workers and
+databases. A Compose file that only starts services for your computer is left out, unless COMPOSE_FILE names it.
+
+It overwrites no file. It reports what "waypoint up" would refuse in the file, with line and column, and exits
+with 1 if the file has a mistake or none of its apps can run. If Compose files have a mistake, it writes nothing.
 
 Unless the file has a mistake, it then registers the project and its apps with the cluster, if one is configured.
 For Compose files, and for a project with data, it ends with what the project survives and what has no backup.`,
@@ -88,11 +90,11 @@ func (opts *initFlags) run(ctx context.Context, env *cli.Env) error {
 	}
 	// The project is registered even if no app can run, because the remedy may be "waypoint config set",
 	// which needs a registered project.
-	project, err := register(ctx, env, opts.conn, found.file)
+	registered, err := register(ctx, env, opts.conn, found.file)
 	if err != nil {
 		return errors.Join(blocked, err)
 	}
-	report := found.report(project, opts.workspace)
+	report := found.report(registered, opts.workspace)
 	if opts.conn.JSON {
 		return errors.Join(blocked, output.Value(env.Stdout, report))
 	}
@@ -116,6 +118,10 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 			return nil, cli.Usagef("-volumes is for a new file, and %s exists: move it away first", path)
 		}
 		return opts.checkFile(env, path)
+	}
+	wantsCompose := opts.databases || opts.volumes.all || env.Getenv(compose.EnvFile) != ""
+	if !wantsCompose && starter.LaptopFile(env.Dir) != "" {
+		return opts.writeStarter(env)
 	}
 	found, err := opts.checkComposeWithVolumes(env)
 	if err != nil {
@@ -257,18 +263,17 @@ func projectName(dir string) string {
 // register registers the project with the cluster. It returns nil if no cluster is configured.
 func register(
 	ctx context.Context, env *cli.Env, conn *cli.Connection, file *projectfile.Outline,
-) (project *projectpb.Project, err error) {
+) (reply *projectpb.ApplyProjectResponse, err error) {
 	if _, err := conn.Target(env); errs.Is(err, errs.Invalid) {
 		return nil, nil
 	}
 	err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		request := &projectpb.ApplyProjectRequest{Name: file.Name, Apps: file.Apps}
-		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
+		reply, err = projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
 		if err != nil {
 			return fmt.Errorf("register project %s: %w", file.Name, err)
 		}
-		project = reply.GetProject()
 		return nil
 	})
-	return project, err
+	return reply, err
 }

@@ -36,11 +36,14 @@ type initReport struct {
 	registered *projectpb.Project
 	unset      []string // the sentences of Refused that are about variables without a value
 	notAllowed string   // the sentence of Refused that is about allowances, if any
+	caveat     string
 	backups    []string // sentences about NoBackup and about the backups of databases
 }
 
-// report returns the report for a project, which is nil if it has not been registered.
-func (f *findings) report(project *projectpb.Project, workspace string) *initReport {
+// report returns the report for a project. The cluster's answer is nil if the project has not been registered.
+func (f *findings) report(registered *projectpb.ApplyProjectResponse, workspace string) *initReport {
+	project := registered.GetProject()
+	expected := f.In(registered.GetProtection())
 	r := &initReport{
 		Path:           f.file.Path,
 		Project:        f.file.Name,
@@ -48,14 +51,15 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 		TranslatedFrom: []string{},
 		Registered:     project != nil,
 		Reach:          []string{},
-		Survives:       append([]string{}, f.Survives...),
-		NoBackup:       append([]string{}, f.NoBackup...),
+		Survives:       append([]string{}, expected.Survives...),
+		NoBackup:       append([]string{}, expected.NoBackup...),
 		Warnings:       append([]string{}, f.Warnings...),
 		Refused:        []string{},
 		Fill:           []string{},
 		registered:     project,
 		unset:          withoutValue(f.missing, project),
-		backups:        f.Backups,
+		caveat:         expected.Caveat,
+		backups:        expected.Backups,
 	}
 	if f.draft != nil {
 		r.TranslatedFrom = f.draft.Files
@@ -86,6 +90,9 @@ func (r *initReport) print(w io.Writer) error {
 	var b strings.Builder
 	for _, message := range r.unset {
 		fmt.Fprintf(&b, "Note: %s\n", message)
+	}
+	if r.caveat != "" {
+		fmt.Fprintf(&b, "Note: %s\n", r.caveat)
 	}
 	// For a file without data that the user has written, nothing of this would be news.
 	if len(r.TranslatedFrom) > 0 || len(r.backups) > 0 {

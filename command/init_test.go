@@ -46,6 +46,9 @@ Registered project shop with app web. Next: waypoint up -app=web
 `, "init")
 }
 
+const volumesNote = "Note: Files that an app writes outside of its volumes are lost with each deployment. " +
+	"\"waypoint status\" names those that look like data.\n"
+
 func TestInitTellsConstantsFromValuesThatMayChange(t *testing.T) {
 	w := newInitEnv(t)
 	w.WriteFile("Dockerfile", "")
@@ -74,8 +77,8 @@ app "web" {
 	w.Prints(path+` cannot run yet: project shop with web.
 With the variables and files that are here, these parts would fail:
   waypoint.hcl:14,9: use "docker": replicas must be from 1 to 1000, not 0
-`+unset+"Registered project shop with app web. Next: correct those parts or their variables, then waypoint up\n", "init")
-	valid := path + " is valid: project shop with web.\n" + unset + "Registered project shop with app web. Next: set the variables, then waypoint up"
+`+unset+volumesNote+"Registered project shop with app web. Next: correct those parts or their variables, then waypoint up\n", "init")
+	valid := path + " is valid: project shop with web.\n" + unset + volumesNote + "Registered project shop with app web. Next: set the variables, then waypoint up"
 	w.Prints(valid+" -workspace=staging\n", "init", "-workspace=staging")
 	for _, attribute := range []string{"restart = var.unset", "restart = var.secret"} {
 		write(attribute)
@@ -112,7 +115,7 @@ func TestInitUsesTheDockerfile(t *testing.T) {
 		w.WriteFile(name, "FROM scratch\n")
 		path := filepath.Join(w.Dir, projectfile.FileName)
 		w.Prints("Wrote "+path+" with an app that is built from the "+name+".\n"+
-			path+" is valid: project shop with shop.\nRegistered project shop with app web. Next: waypoint up\n", "init", "-name=shop")
+			path+" is valid: project shop with shop.\n"+volumesNote+"Registered project shop with app web. Next: waypoint up\n", "init", "-name=shop")
 		project, err := projectfile.LoadProject(path, projectfile.Options{})
 		must.NoError(t, err)
 		var body struct {

@@ -275,6 +275,9 @@ func (opts *jobFlags) follow(ctx context.Context, env *cli.Env, view *jobView) e
 		return err
 	}
 	opts.job = job
+	if job.AsksAboutData() {
+		return &ephemeralDataError{jobError(job)}
+	}
 	if moves := job.MovesToConfirm(); len(moves) > 0 {
 		return &movedImagesError{jobError(job), moves}
 	}

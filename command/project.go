@@ -95,6 +95,9 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	if files := p.GetFiles(); files != nil {
 		fields.Add("Files", strings.Join(files.GetNames(), ", "))
 	}
+	if files := p.GetAddedFiles(); files != nil {
+		fields.Add("Added files", strings.Join(files.GetNames(), ", "))
+	}
 	if s := p.GetSource(); s != nil {
 		fields.Add("Git", formatRepository(s))
 		fields.Add("Branches", formatBranches(s))

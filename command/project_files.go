@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,7 +21,8 @@ import (
 const maxStoredFile = 256 << 10
 
 const filesHelp = `With -file, the cluster keeps the project's files instead of a repository, encrypted, as it does with
-those that are pasted into the web UI. They replace all that it has kept before.`
+those that are pasted into the web UI. They replace all that it has kept before. For a repository with -auto-init, they
+replace the files that the cluster adds to it, and must include waypoint.hcl.`
 
 // addFiles adds the files that -file names to a request.
 func addFiles(env *cli.Env, request *projectpb.ApplyProjectRequest, paths []string) error {
@@ -63,8 +65,9 @@ func projectFileCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print a stored file of a project",
 		Args:     "NAME [FILE]",
-		Help: `The cluster stores the files that are pasted into the web UI or given to "waypoint project apply -file".
-FILE is needed if the project has several. With -json the command prints all of them.`,
+		Help: `The cluster stores the files that are pasted into the web UI or given to "waypoint project apply -file",
+and those that it adds to a repository without a project file. FILE is needed if the project has several. With -json
+the command prints all of them.`,
 		Examples: `waypoint project file blog
 			waypoint project file blog compose.yaml`,
 		Flags:    f,
@@ -87,7 +90,7 @@ FILE is needed if the project has several. With -json the command prints all of 
 
 // showFile prints the wanted file, or the only one.
 func showFile(w io.Writer, reply *projectpb.GetFilesResponse, wanted []string) error {
-	names := reply.GetProject().GetFiles().GetNames()
+	names := slices.Sorted(maps.Keys(reply.GetFiles().GetTexts()))
 	if len(wanted) == 0 {
 		wanted = names
 	}

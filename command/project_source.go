@@ -66,7 +66,7 @@ func newSourceFlags(f *cli.Flags) *sourceFlags {
 	f.Bool(&s.submodules, "submodules", "get the submodules too")
 	f.Bool(&s.onlyPath, "only-path", "do not deploy commits that change nothing in -path")
 	f.Bool(&s.autoInit, "auto-init",
-		"from now on, need no waypoint.hcl: a Dockerfile alone is one app, and Compose files get the project's name")
+		`from now on, need no waypoint.hcl: add what "waypoint init" would write, and give Compose files the project's name`)
 	f.String(&s.username, "git-username", "", complete.PredictAnything, "`user` for HTTPS")
 	f.String(&s.password, "git-password", "", complete.PredictAnything,
 		"`password` or token for HTTPS; @file reads it from a file")

@@ -13,7 +13,8 @@ import (
 )
 
 const imagesHelp = `If the tag of an image has moved to another build, the command says so. On a terminal it
-asks first, unless the app has a pull_policy. It refuses another major version of a known database on existing files.`
+asks first, unless the app has a pull_policy. It refuses another major version of a known database on existing files.
+It also warns and asks before it replaces a container that has data outside of its volumes.`
 
 // checkFlags adds the flags about the checks of a new version. It returns a function that adds their values to a job.
 func checkFlags(f *cli.Flags) func(*jobpb.Spec) error {
@@ -44,7 +45,7 @@ func allowMajorFlag(f *cli.Flags, p *[]string) {
 // withImageQuestion makes a command ask before it deploys a tag that has moved. It returns its receiver.
 func (opts *jobFlags) withImageQuestion(f *cli.Flags) *jobFlags {
 	opts.approval = &cli.Approval{}
-	f.Bool(&opts.approval.Given, "auto-approve", "do not ask on a terminal whether to deploy images that have moved")
+	f.Bool(&opts.approval.Given, "auto-approve", "do not ask on a terminal about images that have moved, or data outside of volumes")
 	f.Alias("yes", "auto-approve")
 	return opts
 }
@@ -55,23 +56,32 @@ type movedImagesError struct {
 	moves []string
 }
 
-// submitAsking is like submit, but asks about images that have moved. No job waits for the answer, so a user who has
-// walked away holds up nobody.
+// ephemeralDataError is the result of a job that has ended to let its user confirm the loss of data outside of volumes.
+type ephemeralDataError struct{ error }
+
+// submitAsking is like submit, but asks about data outside of volumes, and about images that have moved. No job waits
+// for the answer, so a user who has walked away holds up nobody.
 func (opts *jobFlags) submitAsking(
 	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec,
 ) error {
 	mayAsk := opts.approval != nil && !opts.approval.Given && !opts.detach && !opts.conn.JSON
 	spec.AskImages = mayAsk && env.Terminal.Is(env.Stdin) && env.Terminal.Is(env.Stdout) && env.Getenv("CI") == ""
+	spec.AskData = spec.GetAskImages()
 	for {
+		var question string
 		err := opts.submit(ctx, env, cc, sel, spec)
-		var moved *movedImagesError
-		if !errors.As(err, &moved) {
+		if moved, hasMoved := errors.AsType[*movedImagesError](err); hasMoved {
+			question = "Deploy the images that have moved?"
+			spec.AcceptedImages = moved.moves
+		} else if _, losesData := errors.AsType[*ephemeralDataError](err); losesData {
+			question = "Deploy, and lose the files that are outside of volumes?"
+			spec.AskData = false
+		} else {
 			return err
 		}
-		if err := opts.approval.Confirm(env, "Nothing was changed yet. Deploy the images that have moved?"); err != nil {
+		if err := opts.approval.Confirm(env, "Nothing was changed yet. "+question); err != nil {
 			return err
 		}
-		spec.AcceptedImages = moved.moves
 		opts.project = nil // A job changes the project that it is given.
 	}
 }
