@@ -26,8 +26,11 @@ type deployPage struct {
 	// Needed are the variables without a value, and Optional are the others.
 	Needed, Optional []*variableField
 	Generated        []string
-	NoRunner         bool
-	Error            string
+	// AddedFiles are the texts of the files that the cluster adds to the repository, by their names.
+	AddedFiles     map[string]string
+	areFilesEdited bool
+	NoRunner       bool
+	Error          string
 }
 
 // variableField is the field for a variable of the project's files.
@@ -73,6 +76,14 @@ func loadDeploy(v *view) (any, error) {
 		Project:  project,
 		Spec:     projectJob(project, v.Workspace(), jobpb.Operation_OPERATION_UP),
 		NoRunner: lacksRunner(v),
+	}
+	if project.GetAddedFiles() != nil && v.ManagesProjects() {
+		answer, err := projectpb.NewProjectServiceClient(v.conn).GetFiles(v.ctx, &projectpb.GetProjectRequest{Name: project.GetName()})
+		if err != nil {
+			return nil, err
+		}
+		page.Project = answer.GetProject()
+		page.AddedFiles = answer.GetFiles().GetTexts()
 	}
 	succeeded, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{
 		Project:   project.GetName(),
@@ -170,6 +181,7 @@ func (p *deployPage) start(v *view, form url.Values) (string, error) {
 	for _, field := range slices.Concat(p.Needed, p.Optional) {
 		field.Value = form.Get("var:" + field.GetName())
 	}
+	p.readAddedFiles(form)
 	isCheck := form.Has("check")
 	if source := p.Spec.GetSource(); source != nil {
 		ref := strings.TrimSpace(form.Get("ref"))
@@ -184,6 +196,9 @@ func (p *deployPage) start(v *view, form url.Values) (string, error) {
 	if isCheck {
 		p.Spec.Operation = jobpb.Operation_OPERATION_INIT
 	} else if err := p.checkReady(form); err != nil {
+		return "", err
+	}
+	if err := p.storeAddedFiles(v, form); err != nil {
 		return "", err
 	}
 	if err := p.storeVariables(v, form); err != nil {
@@ -206,6 +221,29 @@ func (p *deployPage) checkReady(form url.Values) error {
 		}
 	}
 	return nil
+}
+
+// readAddedFiles takes the user's changes from the form.
+func (p *deployPage) readAddedFiles(form url.Values) {
+	for name, old := range p.AddedFiles {
+		text := strings.ReplaceAll(form.Get("file:"+name), "\r\n", "\n") // Browsers send each line break as CR LF.
+		if form.Has("file:"+name) && text != old {
+			p.AddedFiles[name] = text
+			p.areFilesEdited = true
+		}
+	}
+}
+
+func (p *deployPage) storeAddedFiles(v *view, form url.Values) error {
+	if !p.areFilesEdited {
+		return nil
+	}
+	if form.Get("added") != strconv.FormatUint(p.Project.GetAddedFiles().GetVersion(), 10) {
+		return errs.New(errs.Conflict, "the files have changed since you opened this page: save again to replace them with what is here")
+	}
+	request := &projectpb.ApplyProjectRequest{Name: p.Project.GetName(), Files: &projectpb.Files{Texts: p.AddedFiles}}
+	_, err := projectpb.NewProjectServiceClient(v.changes()).ApplyProject(v.ctx, request)
+	return err
 }
 
 func (p *deployPage) storeVariables(v *view, form url.Values) error {

@@ -46,6 +46,7 @@ type shellUpdate struct {
 	Instance string  `json:"instance,omitempty"`
 	Input    *uint64 `json:"input,omitempty"`   // bytes that need not be sent again
 	Exit     *int32  `json:"exit,omitempty"`    // the command's exit code
+	Notice   string  `json:"notice,omitempty"`  // what the session waits for
 	Failure  string  `json:"failure,omitempty"` // why the session has ended without an exit code
 }
 
@@ -107,6 +108,7 @@ func openShell(v *view, conn *socket, from *shellOpen) (*shell, error) {
 		Stdin:      true,
 		Size:       from.Size,
 		Term:       "xterm-256color",
+		Console:    true,
 	}
 	if from.Session != "" {
 		open.Resume = &execpb.Resume{Stdout: from.Output}
@@ -142,6 +144,10 @@ func (s *shell) open(ctx context.Context, api execpb.ExecClient, open *execpb.Op
 	}
 	_ = s.stream.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}) // If Send fails, Recv returns the reason.
 	answer, err := s.stream.Recv()
+	for answer.GetNotice() != "" {
+		_ = s.conn.send(ctx, shellUpdate{Notice: answer.GetNotice()}) // The next message fails too.
+		answer, err = s.stream.Recv()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,7 @@ const connection = new Connection({
 	message(message) {
 		if (!session) return;
 		if (message.session) opened(message);
+		if (message.notice) terminal.writeln(message.notice);
 		if (message.failure) return end(message.failure);
 		if (!session.ready) return; // The message belongs to the previous command.
 		session.seen = Date.now();
