@@ -299,6 +299,10 @@ bench-update: setup-bench prepare-hosts build
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
+.PHONY: bench-push
+bench-push: prepare-hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfAPush$$' ./test/hosts -bars
+
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars
