@@ -62,6 +62,8 @@ func addFiles(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
 	if row.GetFiles() != nil && !c.GetDeleteFiles() {
 		return errBothOrigins(row)
 	}
+	// Pushes run these files too, so they get no more power than their author has.
+	row.SourceConfined = row.GetSourceConfined() || o.hasLimitedToken()
 	row.Files = nil
 	row.AddedFiles = &projectpb.StoredFiles{
 		Names:      c.GetFiles().GetNames(),

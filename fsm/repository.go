@@ -67,7 +67,8 @@ func applySource(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error
 		return errs.New(errs.Exhausted, "at most %d workspaces of a project can follow a branch", maxBranches)
 	}
 	row.Source = next
-	row.SourceConfined = o.hasLimitedToken()
+	keepsAddedFiles := row.GetAddedFiles() != nil && !c.GetDeleteFiles()
+	row.SourceConfined = o.hasLimitedToken() || (row.GetSourceConfined() && keepsAddedFiles)
 	return nil
 }
 
