@@ -76,7 +76,7 @@ func conditionOf(d *deploymentpb.Deployment, instances []*deploymentpb.Instance,
 		return usable
 	case isLost:
 		return recovering
-	case crashes > wanted && shortRuns >= wanted:
+	case crashes > wanted && shortRuns >= wanted && starting < wanted: // An instance that starts gets its chance.
 		return crashed
 	case starting == 0 && now.Sub(lastEnded.GetChangedAt().AsTime()) > restartWait:
 		return crashed

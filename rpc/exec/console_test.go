@@ -36,7 +36,7 @@ func TestOnlyAnAppThatStaysDownGetsAConsole(t *testing.T) {
 		"it is not started again":       {instances{exited(9000, 30)}, crashed},
 		"its instances are forgotten":   {nil, crashed},
 		"it exits at each start":        {instances{exited(12, 11), exited(6, 5)}, crashed},
-		"it is about to exit again":     {instances{exited(30, 20), exited(15, 5), running(1, starting)}, crashed},
+		"it may still start":            {instances{exited(30, 20), exited(15, 5), running(1, starting)}, recovering},
 		"it has been repaired":          {instances{exited(12, 11), exited(6, 5), running(1, ready)}, usable},
 		"it recovers its data for long": {instances{exited(120, 110), exited(106, 105), running(100, starting)}, usable},
 		"it was stopped":                {instances{stopped}, usable},

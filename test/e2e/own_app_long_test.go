@@ -55,7 +55,7 @@ func newDeveloper(t *testing.T, project string, runnerFlags ...string) *develope
 		wait.For(t, time.Minute, "the removal of the containers", func() bool {
 			return dockerd.Docker(t, "ps", "--all", "--quiet", "--filter=label=waypoint.deployment") == ""
 		})
-		dockerd.Docker(t, "volume", "rm", "--force", project+"_data", project+"_uploads")
+		dockerd.Docker(t, "volume", "rm", "--force", project+"_data", project+"_web-uploads")
 	})
 	destroyLater(t, d.cluster, "-project="+project)
 	d.writes("Dockerfile", fmt.Sprintf(ownDockerfile, dockerd.Unpublished(t, "busybox")))
@@ -119,7 +119,7 @@ func TestUploadsOutsideOfVolumesAreNamedAndSaved(t *testing.T) {
 	}
 	d.awaits("keeps data outside of its volumes", "status")
 
-	advice := regexp.MustCompile(`run "(.*?)", add ("uploads:/app/uploads") .* run "(.*?)"`).FindStringSubmatch(warned)
+	advice := regexp.MustCompile(`run "(.*?)", add ("web-uploads:/app/uploads") .* run "(.*?)"`).FindStringSubmatch(warned)
 	if advice == nil {
 		t.Fatalf("up has given no advice:\n%s", warned)
 	}

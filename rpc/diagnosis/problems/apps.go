@@ -155,6 +155,9 @@ func (s *scan) checkInstances(d *deploymentpb.Deployment, instances []*deploymen
 	} else if hasFailed {
 		p.Detail = fmt.Sprintf("v%d failed: %s", d.GetSequence(), shorten.Line(d.GetError(), maxError))
 		p.Cause = s.causeAmong(jobKey(ref), jobKey(workspaceOf(ref)))
+	} else if d.GetConsole().IsOpen(s.Now) {
+		p.Detail = `it has crashed, and starts again when a session of "waypoint run" or of the web UI's shell ends`
+		p.Remedy = commandLine("exec list -running", ref)
 	} else if d.IsGivenUp() {
 		p.Detail = "it is not started again after " + amount.Count(d.GetEarlyFailures(), "early failure")
 		p.Remedy = commandLine("logs", ref)

@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -103,8 +102,8 @@ func ephemeralRemedy(tx *state.Tx, d *deploymentpb.Deployment, data *deploymentp
 	exec := commandLine("exec", ref)
 	orDispose := fmt.Sprintf(`; if the app may lose them, set disposable_paths = [%q] instead`, dir)
 	if data.GetBesideCode() {
-		return fmt.Sprintf(`save them, as with "%s -- cat %s >%s", add "data:/data" to the app's volumes, and let the app write there`,
-			exec, data.GetExample(), path.Base(data.GetExample())) + orDispose
+		return fmt.Sprintf(`save them, as with "%s -- cat %s >%s", add "%s:/data" to the app's volumes, and let the app write there`,
+			exec, data.GetExample(), path.Base(data.GetExample()), unusedVolumeName(tx, ref, "/data")) + orDispose
 	}
 	volume := unusedVolumeName(tx, ref, dir)
 	pack := fmt.Sprintf("%s -- tar -c -C %s .", exec, dir)
@@ -118,9 +117,12 @@ func ephemeralRemedy(tx *state.Tx, d *deploymentpb.Deployment, data *deploymentp
 	return fmt.Sprintf(`run "%s >%s.tar", %s, deploy, and run "%s -replace -yes - %[2]s:/ <%[2]s.tar"`, pack, volume, line, upload) + orDispose
 }
 
-// unusedVolumeName returns a name for the volume of a directory that no volume of the workspace has.
+// unusedVolumeName returns a name for the volume of a directory that no volume of the workspace has. Other apps and
+// directories get other names.
 func unusedVolumeName(tx *state.Tx, ref *apppb.Ref, dir string) string {
-	base := cmp.Or(strings.Trim(notInName.ReplaceAllString(strings.ToLower(path.Base(dir)), "-"), "-"), "data")
+	const maxName = 56
+	words := strings.ToLower(ref.GetApp() + "/" + strings.TrimPrefix(dir, "/app/"))
+	base := strings.Trim(notInName.ReplaceAllString(words[max(0, len(words)-maxName):], "-"), "-")
 	name := base
 	isTaken := func(v *deploymentpb.Volume) bool {
 		return v.GetWorkspace() == ref.GetWorkspace() && v.GetName() == name
