@@ -19,20 +19,11 @@ var backingImage = regexp.MustCompile(`(^|/)(postgres(ql)?|postgis|pgvector|time
 func LaptopFile(dir string) string {
 	s := listSources(dir, "")
 	name := anyOf("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")(s)
-	var file struct {
-		Include  any
-		Services map[string]struct {
-			Image string
-			Build any
-		}
-	}
-	text, err := s.read(name)
-	if err != nil || yaml.Unmarshal(text, &file) != nil || file.Include != nil || len(file.Services) == 0 {
+	if name == "" || s.mentions(`(?m)^(export )?COMPOSE_FILE=`, ".env") || !s.hasOnlyBackingServices(name, false) {
 		return ""
 	}
-	isSail := strings.Contains(string(text), "LARAVEL_SAIL")
-	for _, service := range file.Services {
-		if !isSail && (service.Build != nil || !backingImage.MatchString(service.Image)) {
+	for _, override := range s.glob("compose.override.y*ml", "docker-compose.override.y*ml") {
+		if !s.hasOnlyBackingServices(override, true) {
 			return ""
 		}
 	}
@@ -42,4 +33,26 @@ func LaptopFile(dir string) string {
 		return ""
 	}
 	return name
+}
+
+// hasOnlyBackingServices reports whether a Compose file has no app for production. An override need not repeat images.
+func (s sources) hasOnlyBackingServices(name string, isOverride bool) bool {
+	var file struct {
+		Include  any
+		Services map[string]struct {
+			Image string
+			Build any
+		}
+	}
+	text, err := s.read(name)
+	if err != nil || yaml.Unmarshal(text, &file) != nil || file.Include != nil || len(file.Services) == 0 {
+		return false
+	}
+	for _, service := range file.Services {
+		isBacking := backingImage.MatchString(service.Image) || (isOverride && service.Image == "")
+		if service.Build != nil || !isBacking {
+			return strings.Contains(string(text), "LARAVEL_SAIL")
+		}
+	}
+	return true
 }

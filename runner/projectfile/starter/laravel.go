@@ -36,6 +36,10 @@ func planLaravel(v *server) error {
 	v.installPHP("public", wanted...)
 	v.addAssets()
 	v.planLaravelDatabase()
+	if v.OwnDockerfile != "" && v.usesDataDir && len(v.Workers) > 0 {
+		v.Workers = nil
+		v.warn(`nothing runs the app's jobs, because a worker needs the SQLite file in a volume: see "waypoint help builds"`)
+	}
 	if v.src.has("routes/console.php", "app/Console/Kernel.php") {
 		v.Scheduler = []string{"php", "artisan", "schedule:run"}
 	}

@@ -11,6 +11,13 @@ import (
 
 const prismaSchema = "prisma/schema.prisma"
 
+var nodeProgram = regexp.MustCompile(`\b(node|npm|npx|pnpm|yarn|bun)\s`)
+
+// hasOtherLanguage reports whether package.json may only have the tools for the assets of another app.
+func (s sources) hasOtherLanguage() bool {
+	return anyOf("go.mod", "Gemfile", "config.ru", "composer.json", "Cargo.toml", "pom.xml", "build.gradle*", "mix.exs", "*.csproj")(s) != ""
+}
+
 func findNext(s sources) string {
 	if strings.Contains(s.npm.commands("build"), "next build") && !s.exportsNext() {
 		return "package.json"
@@ -60,6 +67,8 @@ func (s sources) nodeCommand() []string {
 		FindStringSubmatch(cmp.Or(s.npm.Scripts["start"], s.npm.Scripts["dev"]))
 	switch {
 	case !s.has("package.json") || s.exportsNext():
+		return nil
+	case s.processes["web"] != "" && s.hasOtherLanguage() && !nodeProgram.MatchString(s.processes["web"]):
 		return nil
 	case s.processes["web"] != "":
 		return shell(s.processes["web"])

@@ -23,7 +23,8 @@ const (
 
 var (
 	// scriptCall matches the part of a script that runs other scripts.
-	scriptCall = regexp.MustCompile(`\b(?:run-[sp]|npm-run-all2?|npm run|pnpm|yarn|bun run)\s[^&|;]*`)
+	scriptCall   = regexp.MustCompile(`\b(?:run-[sp]|npm-run-all2?|npm run|pnpm|yarn|bun run)\s[^&|;]*`)
+	buildCommand = regexp.MustCompile(`[\w-]+ (build|check|sync)\b`)
 	// developmentServer matches the commands that are not meant to serve visitors.
 	developmentServer = regexp.MustCompile(`(^|[\s/])((vite|parcel|react-scripts|vue-cli-service|astro|nodemon|ts-node-dev|` +
 		`webpack-dev-server|--watch|--hot)(\s|$)|(next|nux[ti]|remix|react-router|vinxi|wrangler) dev|(next|nuxt)$|` +
@@ -92,7 +93,8 @@ func (m manifest) commands(script string) string {
 
 // startsServer reports whether a script exists, and runs something other than a server for development.
 func (m manifest) startsServer(script string) bool {
-	return m.Scripts[script] != "" && !slices.ContainsFunc(strings.Split(m.commands(script), "\n"), developmentServer.MatchString)
+	commands := buildCommand.ReplaceAllString(m.commands(script), "")
+	return m.Scripts[script] != "" && !slices.ContainsFunc(strings.Split(commands, "\n"), developmentServer.MatchString)
 }
 
 // packageManager is a program that installs packages and runs scripts.
@@ -188,7 +190,8 @@ func (v *server) installPackages(to *stageSteps) {
 		return
 	}
 	manifests := []string{npmLock, yarnLock, pnpmLock, "bun.lock", "bun.lockb",
-		".npmrc", ".yarnrc", ".yarnrc.yml", "pnpm-workspace.yaml", ".pnpmfile.cjs", "bunfig.toml", ".yarn", "patches"}
+		".npmrc", ".yarnrc", ".yarnrc.yml", "pnpm-workspace.yaml", ".pnpmfile.cjs", "bunfig.toml", "patches",
+		".yarn/releases", ".yarn/plugins", ".yarn/patches"}
 	to.Install = append(to.Install, v.copyFirst("package.json", manifests...)...)
 	// The app's own scripts need its sources, so they run afterward. Hooks for Git do not run at all.
 	var own []string

@@ -93,8 +93,13 @@ func (v *server) installPython(packages ...string) {
 
 // addRequirements runs the commands before the sources are copied, unless the requirements refer to the sources.
 func (v *server) addRequirements(files, commands []string) {
-	const ownPackage = `(?m)^(-e +)?(\.|file:)|\{ *(path|workspace) *=|uv\.workspace|^dynamic *=.*dependencies|^-[rc] +(?:[^rc\s]|\S*\.\./)`
-	if v.src.mentions(ownPackage, files...) {
+	const ownPackage = `(?m)^(-e +)?(\.|file:)|\{ *(path|workspace) *=|uv\.workspace|^dynamic *=.*dependencies`
+	isLeftOut := func(file string) bool {
+		return !slices.Contains(files, file) && !strings.HasPrefix(file, "requirements/")
+	}
+	included := v.src.values(`(?m)^(?:-[rc]|--requirement|--constraint)[ =]*(\S+)`, files...)
+	nested := v.src.glob("requirements/*.txt")
+	if v.src.mentions(ownPackage, slices.Concat(files, nested)...) || v.src.mentions(`\.\./`, nested...) || slices.ContainsFunc(included, isLeftOut) {
 		v.Steps = slices.Insert(v.Steps, 0, run(commands...))
 		return
 	}

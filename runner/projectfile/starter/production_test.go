@@ -59,7 +59,7 @@ func TestImagesHaveVersionsThatTheAppAllows(t *testing.T) {
 		"Yarn 4": {files{"package.json": nodeStart, yarnLock: "__metadata:\n  version: 8"}, []string{"cli-dist@4 ", "--immutable"}},
 		"a named Yarn": {
 			files{"package.json": node(`"packageManager": "yarn@3.6.1+sha1.ab"`), ".yarn/releases/a.cjs": ""},
-			[]string{"cli-dist@3.6.1 ", ".yarn .yarn"},
+			[]string{"cli-dist@3.6.1 ", ".yarn/releases .yarn/releases"},
 		},
 		"Bun": {
 			files{"package.json": `{"scripts": {"dev": "bun run --hot src/index.ts"}}`, "bun.lock": ""},
@@ -74,7 +74,11 @@ func TestNoServerForDevelopmentIsStarted(t *testing.T) {
 	}
 	const angular = `{"projects": {"shop": {"architect": {"build": {"builder": "@angular/build:application"}}}}}`
 	wantProposals(t, map[string]proposal{
-		"Next.js":    {files{"package.json": scripts("next dev", "next build")}, []string{`CMD ["npx", "next", "start"]`, "for development"}},
+		"Next.js": {files{"package.json": scripts("next dev", "next build")}, []string{`CMD ["npx", "next", "start"]`, "for development"}},
+		"a server that builds first": {
+			files{"package.json": scripts("npm run build && node dist/server.js", "vite build"), "index.html": ""},
+			[]string{`CMD ["npm", "run", "start"]`},
+		},
 		"nodemon":    {files{"package.json": scripts("nodemon ./bin/www", "")}, []string{`CMD ["node", "bin/www"]`}},
 		"Angular":    {files{"package.json": scripts("ng serve", "ng build"), "angular.json": angular}, []string{"/app/dist/shop/browser /srv"}},
 		"Eleventy":   {files{"package.json": scripts("npx @11ty/eleventy --serve", "npx @11ty/eleventy")}, []string{"/app/_site /srv"}},
@@ -142,6 +146,13 @@ func TestWorkersAndDatabasesAreWired(t *testing.T) {
 				"Procfile": "web: gunicorn app:app --bind \"0:${PORT}\"\nmail: rq worker ${QUEUE}\nrelease: flask init"},
 			[]string{`\"0:${PORT}\""]`, `app "mail"`, "RQ_REDIS_URL", "$${QUEUE}", `"flask init"`, "uploads:/app/uploads", "data:/data", "!pack"},
 		},
+		"a Procfile of Sinatra":            {files{"config.ru": "", "package.json": "{}", "Procfile": "web: bundle exec puma"}, []string{`use "pack"`}},
+		"a Procfile with arguments for Go": {files{"go.mod": "", "a.go": "package main", "Procfile": "web: bin/a serve"}, []string{`use "pack"`}},
+		"Laravel without a volume for SQLite": {
+			files{"artisan": "", "Dockerfile": "", exampleEnv: "QUEUE_CONNECTION=database"},
+			[]string{"nothing runs the app's jobs", "!queue:work"},
+		},
+		"Action Cable without its gem": {files{"bin/rails": "", "config/cable.yml": "production:\n  adapter: redis"}, []string{`!use "redis"`}},
 		"Celery": {
 			files{"manage.py": manage, "shop/celery.py": "app = Celery('shop')", "requirements.txt": "celery[redis]"},
 			[]string{`"shop.celery", "worker"`, `variable = "CELERY_BROKER_URL"`},
@@ -163,13 +174,14 @@ func TestWorkersAndDatabasesAreWired(t *testing.T) {
 func TestDependenciesAreInstalledBeforeTheSourcesAreCopied(t *testing.T) {
 	for install, sources := range map[string]files{
 		"npm pkg delete scripts.prepare && npm ci": {"package.json": `{"scripts": {"start": "node .", "prepare": "husky"}}`, npmLock: ""},
-		"pnpm install":    {"package.json": `{"scripts": {"build": "astro build"}}`, pnpmLock: "", "pnpm-workspace.yaml": "packages:\n  - '.'\n"},
-		"pip install -r":  {"app.py": flaskApp, "requirements.txt": "flask"},
-		"bundle install":  {"bin/rails": "", "Gemfile": ""},
-		"--no-autoloader": {"artisan": "", "composer.json": "{}"},
-		"go mod download": {"go.mod": "", "main.go": "package main"},
-		"!npm install":    {"package.json": `{"scripts": {"start": "node ."}, "workspaces": ["lib"]}`},
-		"!pip install -r": {"app.py": flaskApp, "requirements.txt": "-e ."},
+		"pnpm install":         {"package.json": `{"scripts": {"build": "astro build"}}`, pnpmLock: "", "pnpm-workspace.yaml": "packages:\n  - '.'\n"},
+		"pip install -r":       {"app.py": flaskApp, "requirements.txt": "flask"},
+		"bundle install":       {"bin/rails": "", "Gemfile": ""},
+		"--no-autoloader":      {"artisan": "", "composer.json": "{}"},
+		"go mod download":      {"go.mod": "", "main.go": "package main"},
+		"!npm install":         {"package.json": `{"scripts": {"start": "node ."}, "workspaces": ["lib"]}`},
+		"!-r requirements.txt": {"app.py": flaskApp, "requirements.txt": "-r common.txt"},
+		"!pip install -r":      {"app.py": flaskApp, "requirements.txt": "-e ."},
 	} {
 		project, _, err := propose(t, sources)
 		must.NoError(t, err)

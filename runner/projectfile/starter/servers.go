@@ -75,7 +75,8 @@ func (f finding) String() string { return f.file + " belongs to an app in " + f.
 // fitsProcfile reports whether a new Dockerfile can run the commands of the Procfile. Those for Go name the places at
 // which buildpacks put programs.
 func (f finding) fitsProcfile(s sources) bool {
-	return s.processes["web"] != "" && (f.language != "Go" || len(s.processNames) == 1)
+	onlyNamesProgram := len(s.processNames) == 1 && len(strings.Fields(s.processes["web"])) == 1
+	return s.processes["web"] != "" && f.dockerfile != siteTemplate && (f.language != "Go" || onlyNamesProgram)
 }
 
 // recognize returns the first finding for each language.

@@ -77,6 +77,9 @@ func (s sources) propose() (*Project, error) {
 		return s.withoutServer()
 	}
 	project, err := s.fromServer(found[0], "")
+	if err != nil && s.has("Procfile") {
+		return s.fromProcfile()
+	}
 	if err != nil {
 		return nil, err
 	}
