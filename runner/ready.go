@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/runner/job"
@@ -39,6 +40,8 @@ type readiness struct {
 	printf   func(format string, args ...any)
 	limit    time.Duration
 	patience patience
+	// waitsForPulls says that the time in which a machine pulls the image does not count.
+	waitsForPulls bool
 	// slow gives more time to instances that start slowly. It may be nil.
 	slow *slowStart
 	// beforeShow is called before changes of the instances are printed. It may be nil.
@@ -66,6 +69,10 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 		r.slow = newSlowStart(d)
 		r.limit = min(r.limit, r.slow.limit)
 	}
+	// If visitors wait for this version, its image was pulled before the old one stopped, and a pull now is a fault.
+	isDeployed := func(app *runnerpb.DeployedApp) bool { return app.GetName() == d.row.GetApp().GetApp() }
+	replacesWriter := len(d.row.GetStorage().GetVolumes()) > 0 && slices.ContainsFunc(d.Registration.GetDeployed().GetApps(), isDeployed)
+	r.waitsForPulls = d.attempt.update == nil && !replacesWriter
 	interval := readyPoll
 	if d.row.GetEntrypoint() {
 		r.watchers = append(r.watchers, d.watch)
@@ -189,7 +196,7 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 func (r *readiness) notePulls(list []plugin.InstanceStatus) {
 	taken := time.Since(r.began)
 	for _, s := range list {
-		if !s.Pulling || taken > pullLimit {
+		if !s.Pulling || !r.waitsForPulls || taken > pullLimit {
 			continue
 		}
 		r.lastPulling = time.Now()

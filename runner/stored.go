@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/statedir"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/runner/projectfile/starter"
 )
 
@@ -40,19 +41,21 @@ func (s fetchStage) openStored() (*projectFolder, error) {
 // autoInit lets a checkout do without a project file. See gitpb.Source.AutoInit.
 func (s fetchStage) autoInit(ctx context.Context, f *projectFolder) error {
 	f.forcesName = true
-	if _, err := os.Lstat(filepath.Join(f.path, projectfile.FileName)); err == nil {
-		return nil
-	}
-	path := projectfile.In(f.path, projectfile.Options{Stored: s.attempt.assign.GetProjectVariables(), Given: s.Spec.GetVariables()})
-	hasComposeFiles := path == f.path
-	added := s.attempt.assign.GetAddedFiles().GetTexts()
-	switch {
-	case s.Registration.GetProposesFiles() && (!hasComposeFiles || starter.LaptopFile(f.path) != ""):
+	options := projectfile.Options{Stored: s.attempt.assign.GetProjectVariables(), Given: s.Spec.GetVariables()}
+	path := projectfile.In(f.path, options)
+	_, err := os.Lstat(path)
+	isDescribed := err == nil // It has a project file, or Compose files.
+	namesComposeFile := options.Stored[compose.EnvFile]+options.Given[compose.EnvFile] != ""
+	hasOnlyLaptopFile := path == f.path && !namesComposeFile && starter.LaptopFile(f.path) != ""
+	switch added, proposes := s.attempt.assign.GetAddedFiles().GetTexts(), s.Registration.GetProposesFiles(); {
+	case proposes && (!isDescribed || hasOnlyLaptopFile):
 		return s.proposeFiles(ctx, f)
-	case len(added) > 0 && !s.Registration.GetProposesFiles():
-		return s.addFiles(f, added)
-	case hasComposeFiles:
+	case proposes:
 		return s.withdrawFiles(ctx)
+	case len(added) > 0:
+		return s.addFiles(f, added)
+	case isDescribed:
+		return nil
 	}
 	name := s.Spec.GetProject()
 	isOther := func(app string) bool { return app != name }
@@ -99,7 +102,7 @@ func (s fetchStage) proposeFiles(ctx context.Context, f *projectFolder) error {
 	return s.addFiles(f, texts)
 }
 
-// withdrawFiles deletes the files that were proposed before the repository got its Compose files.
+// withdrawFiles deletes the files that were proposed before the repository got a project file or Compose files.
 func (s fetchStage) withdrawFiles(ctx context.Context) error {
 	if s.attempt.assign.GetAddedFiles() == nil {
 		return nil
@@ -115,6 +118,9 @@ func (s fetchStage) addFiles(f *projectFolder, texts map[string]string) error {
 		_, err := os.Lstat(filepath.Join(f.path, name))
 		return err == nil
 	})
+	if len(texts) == 0 {
+		return nil
+	}
 	s.Printf("adding the files that the cluster keeps for the project: %s\n", strings.Join(slices.Sorted(maps.Keys(texts)), ", "))
 	return writeTexts(f.path, texts)
 }
