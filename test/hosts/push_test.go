@@ -4,8 +4,6 @@ package hosts
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,11 +13,13 @@ import (
 )
 
 // nodeDockerfile makes a stand-in for an image of Node.js. It takes the MiB of the base, which "npm ci" installs once more.
+// Debian's busybox has no "install".
 const nodeDockerfile = `FROM busybox
 RUN mkdir -p /home/node /usr/local/bin && echo node:x:1000:1000::/home/node:/bin/sh >>/etc/passwd && echo node:x:1000: >>/etc/group \
  && dd if=/dev/urandom of=/libraries bs=1M count=%[1]d \
  && printf '%%s\n' '#!/bin/sh' '[ "$1" = ci ] || exec httpd -f -p "$PORT" -h /app' \
-    'mkdir node_modules && dd if=/dev/urandom of=node_modules/packages bs=1M count=%[1]d' >/usr/local/bin/npm && chmod +x /usr/local/bin/npm
+    'mkdir node_modules && dd if=/dev/urandom of=node_modules/packages bs=1M count=%[1]d' >/usr/local/bin/npm \
+ && printf '%%s\n' '#!/bin/sh' 'mkdir -p "$6" && chown "$3:$5" "$6"' >/usr/local/bin/install && chmod +x /usr/local/bin/*
 `
 
 // These are the bars for a change of one line.
@@ -39,18 +39,22 @@ func newPushedApp(l *Lab, name string, version, mebibytes int) *pushedApp {
 	build.Stdin = strings.NewReader(fmt.Sprintf(nodeDockerfile, mebibytes/2))
 	_, err := Output(build)
 	must.NoError(l.t, err)
-	dir := filepath.Join(l.Home(), name)
-	must.NoError(l.t, os.MkdirAll(dir, 0o755))
-	for file, text := range map[string]string{
+	dir := writeProject(l, name, map[string]string{
 		"package.json": `{"scripts": {"start": "node server.js"}}`, "package-lock.json": "{}", ".nvmrc": strconv.Itoa(version),
-	} {
-		must.NoError(l.t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644))
-	}
-	initialize := l.Laptop("waypoint", "init")
-	initialize.Dir = dir
-	l.show(initialize)
+	})
+	l.show(l.Laptop("env", "--chdir="+dir, "waypoint", "init"))
 	upIn(l, name, map[string]string{"index.html": "first"}, "-host=a")
+	l.Waypoint("backup", "now", "-project="+name)
 	return &pushedApp{name: name}
+}
+
+// push deploys another text, notes how long that takes, and backs the app up.
+func (a *pushedApp) push(l *Lab, text string) {
+	began := time.Now()
+	upIn(l, a.name, map[string]string{"index.html": text}, "-host=a")
+	a.seconds = append(a.seconds, time.Since(began).Seconds())
+	awaitText(l, "a", urlOf(a.name), text)
+	l.Waypoint("backup", "now", "-project="+a.name)
 }
 
 func registryBytes(l *Lab, machine string) int64 {
@@ -66,15 +70,11 @@ func TestCostOfAPush(t *testing.T) {
 	var sent, saved []float64
 	for round := range 3 {
 		for _, app := range []*pushedApp{small, large} {
-			text := fmt.Sprint("line ", round)
-			sentBefore, savedBefore, began := registryBytes(l, "b"), store.Bytes(t), time.Now()
-			upIn(l, app.name, map[string]string{"index.html": text}, "-host=a")
-			app.seconds = append(app.seconds, time.Since(began).Seconds())
-			awaitText(l, "a", urlOf(app.name), text)
-			l.Waypoint("backup", "now", "-project="+app.name)
+			sentBefore := registryBytes(l, "b")
+			traffic := store.Measure("", func() { app.push(l, fmt.Sprint("line ", round)) })
 			if app == large {
 				sent = append(sent, float64(registryBytes(l, "b")-sentBefore))
-				saved = append(saved, float64(store.Bytes(t)-savedBefore))
+				saved = append(saved, float64(traffic.Uploaded))
 			}
 		}
 	}
