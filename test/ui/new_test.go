@@ -134,6 +134,30 @@ func TestNewProjectFromAPrivateRepository(t *testing.T) {
 	b.endsAtURL("newer hello")
 }
 
+func TestTheFilesThatARepositoryGetsAreEdited(t *testing.T) {
+	repo := gittest.New(t)
+	repo.Commit(map[string]string{"package.json": `{"scripts": {"start": "node server.js"}}`})
+	b, h := open(t), mouse{}
+	b.login(site.Token, "/new")
+	h.fill(b, "Project name", "detected")
+	h.fill(b, "Repository URL", repo.HTTP("me", "open-sesame", nil))
+	h.click(b, `//summary[.="Private repository"]`)
+	h.fill(b, "User for HTTPS", "me")
+	h.fill(b, "Token or password", "open-sesame")
+	h.press(b, "Create and check")
+	destroyProjectLater(t, "detected")
+	b.reaches("Files for the repository")
+	h.click(b, `//summary[.="Dockerfile"]`)
+	b.poll(`document.getElementById("file-Dockerfile").value.includes("FROM node:")`)
+	inspect(b, "new-added-files")
+	b.replaceValue("file-waypoint.hcl", webProject("detected", "edited"))
+	h.press(b, "Check again")
+	b.reaches("What the page says.")
+	h.fill(b, "word", "hello")
+	h.press(b, "Deploy now")
+	b.endsAtURL("edited hello")
+}
+
 func TestNewProjectLeavesOthersAloneAndCanBeDiscarded(t *testing.T) {
 	const template = `name: hello
 services:
