@@ -64,7 +64,7 @@ func (s sources) nodeCommand() []string {
 	program := s.packageManager().program
 	// Such a script only adds restarts to the command for production.
 	watched := regexp.MustCompile(`^(nodemon|node --watch|bun(?: run)? --(?:watch|hot)(?: run)?) +(?:\./)?([\w./-]+)$`).
-		FindStringSubmatch(cmp.Or(s.npm.Scripts["start"], s.npm.Scripts["dev"]))
+		FindStringSubmatch(cmp.Or(s.npm.Scripts.Start, s.npm.Scripts.byName["dev"]))
 	switch {
 	case !s.has("package.json") || s.exportsNext():
 		return nil
@@ -72,7 +72,7 @@ func (s sources) nodeCommand() []string {
 		return nil
 	case s.processes["web"] != "":
 		return shell(s.processes["web"])
-	case s.npm.Scripts["start:prod"] != "":
+	case s.npm.Scripts.byName["start:prod"] != "":
 		return []string{program, "run", "start:prod"}
 	case s.npm.startsServer("start"):
 		return []string{program, "run", "start"}
@@ -96,10 +96,10 @@ func (s sources) nodeCommand() []string {
 
 // ownCommandOr returns the command for production that the app names, or else that of its framework.
 func (v *server) ownCommandOr(usual ...string) []string {
-	if v.src.processes["web"] != "" || v.src.npm.startsServer("start") || v.src.npm.Scripts["start:prod"] != "" {
+	if v.src.processes["web"] != "" || v.src.npm.startsServer("start") || v.src.npm.Scripts.byName["start:prod"] != "" {
 		return v.src.nodeCommand()
 	}
-	if v.src.npm.Scripts["start"] != "" && v.OwnDockerfile == "" {
+	if v.src.npm.Scripts.Start != "" && v.OwnDockerfile == "" {
 		v.warn(`the script "start" runs a server for development, so the Dockerfile runs %q instead`, strings.Join(usual, " "))
 	}
 	return usual

@@ -33,11 +33,34 @@ var (
 
 // manifest is a package.json.
 type manifest struct {
-	Scripts         map[string]string `json:"scripts"`
+	Scripts         scripts           `json:"scripts"`
 	Dependencies    map[string]string `json:"dependencies"`
 	DevDependencies map[string]string `json:"devDependencies"`
 	PackageManager  string            `json:"packageManager"`
 	Workspaces      json.RawMessage   `json:"workspaces"`
+}
+
+// scripts are the scripts of a package.json. Start and Build say what kind of app it is.
+type scripts struct {
+	Start  string `json:"start"`
+	Build  string `json:"build"`
+	byName map[string]string
+}
+
+// UnmarshalJSON skips other entries that are not strings, because people write comments as lists.
+func (s *scripts) UnmarshalJSON(text []byte) error {
+	var entries map[string]any
+	if err := json.Unmarshal(text, &entries); err != nil {
+		return err
+	}
+	s.byName = map[string]string{}
+	for name, entry := range entries {
+		if command, ok := entry.(string); ok {
+			s.byName[name] = command
+		}
+	}
+	type fields scripts // It lacks this method.
+	return json.Unmarshal(text, (*fields)(s))
 }
 
 // manifest reads the package.json, if there is one.
@@ -67,7 +90,7 @@ func (m manifest) uses(names ...string) bool {
 
 // firstScript returns the first of the names that a script has, or "".
 func (m manifest) firstScript(names ...string) string {
-	if at := slices.IndexFunc(names, func(name string) bool { return m.Scripts[name] != "" }); at >= 0 {
+	if at := slices.IndexFunc(names, func(name string) bool { return m.Scripts.byName[name] != "" }); at >= 0 {
 		return names[at]
 	}
 	return ""
@@ -75,12 +98,12 @@ func (m manifest) firstScript(names ...string) string {
 
 // commands returns the text of a script, and of the scripts that it runs, each on its own line.
 func (m manifest) commands(script string) string {
-	all := slices.Sorted(maps.Keys(m.Scripts))
+	all := slices.Sorted(maps.Keys(m.Scripts.byName))
 	reached := []string{script}
 	var lines []string
 	for i := 0; i < len(reached); i++ {
-		lines = append(lines, m.Scripts[reached[i]])
-		for _, word := range strings.Fields(strings.Join(scriptCall.FindAllString(m.Scripts[reached[i]], -1), " ")) {
+		lines = append(lines, m.Scripts.byName[reached[i]])
+		for _, word := range strings.Fields(strings.Join(scriptCall.FindAllString(m.Scripts.byName[reached[i]], -1), " ")) {
 			for _, name := range all {
 				if isCalled, _ := path.Match(strings.Trim(word, `"'`), name); isCalled && !slices.Contains(reached, name) {
 					reached = append(reached, name)
@@ -94,7 +117,7 @@ func (m manifest) commands(script string) string {
 // startsServer reports whether a script exists, and runs something other than a server for development.
 func (m manifest) startsServer(script string) bool {
 	commands := buildCommand.ReplaceAllString(m.commands(script), "")
-	return m.Scripts[script] != "" && !slices.ContainsFunc(strings.Split(commands, "\n"), developmentServer.MatchString)
+	return m.Scripts.byName[script] != "" && !slices.ContainsFunc(strings.Split(commands, "\n"), developmentServer.MatchString)
 }
 
 // packageManager is a program that installs packages and runs scripts.
@@ -196,7 +219,7 @@ func (v *server) installPackages(to *stageSteps) {
 	// The app's own scripts need its sources, so they run afterward. Hooks for Git do not run at all.
 	var own []string
 	for _, script := range []string{"preinstall", "install", "postinstall", "prepare"} {
-		text := v.src.npm.Scripts[script]
+		text := v.src.npm.Scripts.byName[script]
 		if text != "" {
 			own = append(own, "scripts."+script)
 		}

@@ -40,6 +40,12 @@ const (
 	nodeStart = `{"scripts": {"start": "node app.js"}}`
 )
 
+func TestScriptsMayHaveComments(t *testing.T) {
+	wantProposals(t, map[string]proposal{
+		"a list": {files{"package.json": `{"scripts": {"//": ["a", "note"], "start": "node app.js"}}`}, []string{`"run", "start"`}},
+	})
+}
+
 func TestImagesHaveVersionsThatTheAppAllows(t *testing.T) {
 	node := func(more string) string { return `{"scripts": {"start": "node app.js"}, ` + more + "}" }
 	wantProposals(t, map[string]proposal{

@@ -102,7 +102,7 @@ func (s sources) fromDockerfile(dockerfile string) (*Project, error) {
 
 // withoutServer proposes a project for a directory that fits no recognizer.
 func (s sources) withoutServer() (*Project, error) {
-	if s.has("index.html") && s.npm.firstScript("start", "build") == "" {
+	if s.has("index.html") && s.npm.Scripts.Start == "" && s.npm.Scripts.Build == "" {
 		if file := anyOf("server.js", "*/server.js", "*/manage.py", "*/requirements.txt", "*/go.mod")(s); file != "" {
 			return nil, unsure(file + " belongs to a server")
 		}
