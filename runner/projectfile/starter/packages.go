@@ -203,7 +203,8 @@ func (v *server) installPackages(to *stageSteps) {
 	if regexp.MustCompile(`(^|\s)bun\s`).MatchString(v.src.npm.commands("start") + "\n" + v.src.npm.commands("build")) {
 		tools = append(tools, cmp.Or(regexp.MustCompile(`^bun@.*`).FindString(manager.tool), "bun@1"))
 	}
-	if tools = slices.DeleteFunc(slices.Compact(tools), func(tool string) bool { return tool == "" }); len(tools) > 0 {
+	tools = slices.DeleteFunc(slices.Compact(tools), func(tool string) bool { return tool == "" })
+	if len(tools) > 0 {
 		// Some images have a Yarn of their own, which --force replaces.
 		to.Tools = append(to.Tools, run("npm install --global --force "+strings.Join(tools, " "), "rm -rf ~/.npm"))
 	}

@@ -34,7 +34,8 @@ func (s sources) siteOutput() string {
 	case builds(`vite build`) && s.has("index.html"): // Frameworks with servers have no such page.
 		output = cmp.Or(s.value(`outDir: *["']([\w./-]+)["']`, s.glob("vite.config.*")...), "dist")
 	}
-	if output = path.Clean(output); !plainPath.MatchString(output) {
+	output = path.Clean(output)
+	if !plainPath.MatchString(output) {
 		return ""
 	}
 	return output
