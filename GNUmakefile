@@ -364,7 +364,6 @@ prepare-compose: setup-compose
 	@test/compose/setup
 prepare-current: setup-current
 	@test/current/setup
-	@go mod download
 prepare-docker: setup-test
 	@test/current/setup-docker
 prepare-faults: setup-test setup-internet setup-faults build
@@ -389,6 +388,7 @@ prepare-previews: setup-test
 
 setup-%:
 	@scripts/setup $*
+	@[[ $* == demo ]] || go mod download # tests build the programs in namespaces without a network
 	@[[ $* != test || $$(uname -s) != Linux || $$EUID -ne 0 ]] || test/dockerd/setup
 	@[[ $* != test && $* != machines && $* != hosts && $* != current && $* != bench ]] || go mod download -C examples/guestbook # their machines have no network
 	@[[ $* != test ]] || go mod download -C scripts/tools # nor has the test that builds the conformance suite
