@@ -116,11 +116,11 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 		pause := machinepb.LongestPause(check.GetFindings())
 		switch {
 		case slices.ContainsFunc(check.GetFindings(), isHarm):
-			fmt.Fprintf(&text, "! If %s goes off:\n", name)
+			fmt.Fprintf(&text, "! If %s fails:\n", name)
 		case pause > 0:
-			fmt.Fprintf(&text, "+ If %s goes off, everything is back after about %s:\n", name, pause)
+			fmt.Fprintf(&text, "+ If %s fails, everything is back after about %s:\n", name, pause)
 		default:
-			fmt.Fprintf(&text, "+ If %s goes off, nothing stops.\n", name)
+			fmt.Fprintf(&text, "+ If %s fails, nothing stops.\n", name)
 		}
 		text.WriteString(formatFindings(check.GetFindings()))
 	}
@@ -141,9 +141,9 @@ func describeOnlyMachine(c *machinepb.Check, isBackedUp bool) string {
 	if len(c.GetFindings()) == 0 {
 		return "" // It is a computer with only a runner.
 	}
-	format := "! If %s goes off, everything stops until it is back.\n"
+	format := "! If %s fails, everything stops until it is back.\n"
 	if isBackedUp {
-		format = "+ If %s goes off, everything stops until it is back. If it is lost, so is what has not reached the bucket.\n"
+		format = "+ If %s fails, everything stops until it is back. If it is lost, so is what has not reached the bucket.\n"
 	}
 	others := machinepb.DespiteMoreMachines(c.GetFindings())
 	return fmt.Sprintf(format, output.Escape(c.GetMachine())) + formatFindings(others)

@@ -24,7 +24,7 @@ const (
 	exitNotChecked  = 3
 
 	zoneRecords = "apps NS a.ns.apps\nweb.apps A 127.0.0.1\nweb.apps A 127.0.0.2\n"
-	allFine     = "+ If a goes off, nothing stops.\n+ If b goes off, nothing stops.\n"
+	allFine     = "+ If a fails, nothing stops.\n+ If b fails, nothing stops.\n"
 )
 
 // checkedCluster has the machines a and b at 127.0.0.1 and 127.0.0.2, about which its servers have no findings.
@@ -37,7 +37,7 @@ type checkedCluster struct {
 
 func newCheckedCluster(t *testing.T, hostnames ...*hostnamepb.Hostname) *checkedCluster {
 	c := &checkedCluster{Fixture: clitest.New(t, command.Main)}
-	c.result = &machinepb.CheckResponse{Safe: true, Summary: "Any one machine can go off."}
+	c.result = &machinepb.CheckResponse{Safe: true, Summary: "Any one machine can fail safely."}
 	for _, m := range [][2]string{{"a", "127.0.0.1"}, {"b", "127.0.0.2"}} {
 		name, addr := m[0], m[1]
 		c.members = append(c.members, &clusterpb.Member{
@@ -100,7 +100,7 @@ About the whole cluster:
            Remedy: set archive_command in /etc/waypoint/server.hcl to a command that copies them
            elsewhere
 
-Any one machine can go off.
+Any one machine can fail safely.
 `, "machine", "check")
 }
 
@@ -111,13 +111,13 @@ func TestCheckFailsIfSomethingStopsOrIsLost(t *testing.T) {
 		{Effect: machinepb.Finding_EFFECT_LOSES, Text: "database shop/db has one copy\x1b[2J", Remedy: "add members"},
 	}
 	stdout, _ := c.Exits(cli.ExitFailure, "machine", "check")
-	want := `+ If a goes off, nothing stops.
-! If b goes off:
+	want := `+ If a fails, nothing stops.
+! If b fails:
     stops  database shop/db stops
     loses  database shop/db has one copy\x1b[2J
            Remedy: add members
 
-Not every machine can go off: something stops without b, and data is lost with b.
+Not every machine can fail safely: something stops without b, and data is lost with b.
 `
 	if stdout != want {
 		t.Errorf("it printed\n%s", stdout)
@@ -136,14 +136,14 @@ func TestCheckPassesWithPauses(t *testing.T) {
 	restart := &machinepb.Finding{Effect: machinepb.Finding_EFFECT_STOPS, Text: "app shop/mail restarts", Remedy: "scale", PauseSeconds: 30}
 	failover := &machinepb.Finding{Effect: machinepb.Finding_EFFECT_NOTE, Text: "database shop/db fails over", Remedy: "drain", PauseSeconds: 10}
 	c.result.Machines[1].Findings = []*machinepb.Finding{failover, restart}
-	c.Prints(`+ If a goes off, nothing stops.
-+ If b goes off, everything is back after about 30s:
+	c.Prints(`+ If a fails, nothing stops.
++ If b fails, everything is back after about 30s:
     pause  about 30s: app shop/mail restarts
            Remedy: scale
     pause  about 10s: database shop/db fails over
            Remedy: drain
 
-Any one machine can go off.
+Any one machine can fail safely.
 `, "machine", "check")
 	stdout, _ := c.Exits(cli.ExitSuccess, "machine", "check", "-json")
 	for _, want := range []string{`"safe": false`, `"survives": true`, `"pauseSeconds": 30`, `"EFFECT_STOPS"`} {
@@ -163,7 +163,7 @@ func TestCheckAsksDNSWhereVisitorsAreSent(t *testing.T) {
 	}{
 		{"alias", "shop CNAME web.apps\n" + zoneRecords, 0, allFine + "\nAny one machine"},
 		{"load balancer", "shop A 127.0.0.9\n" + zoneRecords, 0, allFine + "\nAny one machine"},
-		{"one address", "shop A 127.0.0.2\n" + zoneRecords, 1, `! If b goes off:
+		{"one address", "shop A 127.0.0.2\n" + zoneRecords, 1, `! If b fails:
     stops  shop.example.com is down: DNS has only this machine's address for it
            Remedy: Give shop.example.com one record: CNAME web.apps.example.com.
 `},
@@ -171,7 +171,7 @@ func TestCheckAsksDNSWhereVisitorsAreSent(t *testing.T) {
 			"note   shop.example.com has fixed addresses in DNS"},
 		{"no address", zoneRecords, 0, "note   shop.example.com has no address in DNS"},
 		{"no delegation", "shop CNAME web.apps\nweb.apps A 127.0.0.1", 1,
-			"! If a goes off:\n    stops  *.apps.example.com is down"},
+			"! If a fails:\n    stops  *.apps.example.com is down"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newCheckedCluster(t,
@@ -189,15 +189,15 @@ func TestStatusEndsWithTheResultOfTheCheck(t *testing.T) {
 	const method = "waypoint.deployment.DeploymentService/Status"
 	const noApps = "No apps yet. Run \"waypoint up\" to build, deploy and release.\n"
 	w := clitest.New(t, command.Main)
-	check := &deploymentpb.MachineCheck{Summary: "Not every machine can go off: data is lost with b."}
+	check := &deploymentpb.MachineCheck{Summary: "Not every machine can fail safely: data is lost with b."}
 	w.Cluster.Answer(method, &deploymentpb.StatusResponse{MachineCheck: check})
 	w.Prints(noApps+"\n"+check.GetSummary()+" See \"waypoint machine check\".\n", "status")
 	if !w.Cluster.Request(method).(*deploymentpb.StatusRequest).GetCheckMachines() {
 		t.Error("the command does not ask for the check")
 	}
 	check.Safe = true
-	check.Summary = "Any one machine can go off."
-	w.Prints(noApps+"\nAny one machine can go off.\n", "status")
+	check.Summary = "Any one machine can fail safely."
+	w.Prints(noApps+"\nAny one machine can fail safely.\n", "status")
 }
 
 func TestStatusBeginsWithCausesAndLeavesOutTheirWarnings(t *testing.T) {

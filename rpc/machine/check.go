@@ -105,7 +105,7 @@ func (s *Service) check(
 	}
 	result := check.Run(cluster, statuses...)
 	if result.GetSurvives() && !call.From(ctx).Scope.All() {
-		result.Summary = "Any one machine can go off without harm to the projects that you can see."
+		result.Summary = "Any one machine can fail without harm to the projects that you can see."
 	}
 	return result, nil
 }

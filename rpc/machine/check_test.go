@@ -259,7 +259,7 @@ func TestTheSummaryIsSilentOnOneMachine(t *testing.T) {
 	s := survey(t)
 	ctx := call.With(t.Context(), &call.Info{Scope: access.Everything()})
 	summary, causes := s.service.Summary(ctx, s.store.Read())
-	if causes != nil || summary.GetSummary() != "Any one machine can go off." || !summary.GetSafe() || !summary.GetSurvives() {
+	if causes != nil || summary.GetSummary() != "Any one machine can fail safely." || !summary.GetSafe() || !summary.GetSurvives() {
 		t.Errorf("three machines: %v, %v", summary, causes)
 	}
 	for i, name := range []string{"a", "b", "c"} {

@@ -39,13 +39,13 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 		t.Error("the check must note the missing backup, and nothing about DNS")
 	}
 	check(0, "pause  about 15s: database guestbook/db fails over")
-	harness.Prints(t, l.Laptop("waypoint", "status"), 0, "Any one machine can go off.")
+	harness.Prints(t, l.Laptop("waypoint", "status"), 0, "Any one machine can fail safely.")
 
 	drill := l.Waypoint("machine", "check", "-drill", "-auto-approve")
 	if strings.Count(drill, l.URL) != 3 || !strings.Contains(drill, "\n0 of ") {
 		t.Error("the drill has not asked the URL for each machine without a failure")
 	}
-	check(0, "Any one machine can go off.")
+	check(0, "Any one machine can fail safely.")
 
 	l.Waypoint("scale", "web=1")
 	l.Until(time.Minute, func() error {

@@ -150,7 +150,7 @@ func forkOfAGigabyte(l *Lab) {
 	upIn(l, p.name, map[string]string{"Dockerfile": "FROM busybox\nRUN date >/built\nCMD exec httpd -f -p $PORT -h /data\n"}, "-workspace=trial")
 	p.shell("trial", "cat word", "fork")
 	p.sql("trial", words, "both+fork.")
-	if check, _ := Output(p.cmd("machine", "check")); !strings.Contains(check, "go off") || strings.Contains(check, "trial") {
+	if check, _ := Output(p.cmd("machine", "check")); !strings.Contains(check, "machine can fail") || strings.Contains(check, "trial") {
 		l.t.Errorf("the check of the machines must not mind the fork:\n%s", check)
 	}
 

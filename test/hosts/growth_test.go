@@ -39,7 +39,7 @@ func TestAClusterGrowsFromOneMachine(t *testing.T) {
 	l.Add(Ready, "c")
 	l.Waypoint("machine", "add", "ubuntu@c")
 	moveTo(l, blog.project, "a")
-	l.Until(recovery, func() error { return l.wantOutput(`Any one machine can go off`, "machine", "check") })
+	l.Until(recovery, func() error { return l.wantOutput(`Any one machine can fail safely`, "machine", "check") })
 	l.PowerOff("a")
 	t.Logf("writes go on after %s", awaitWrites(l, blog).Round(time.Second))
 	stop()

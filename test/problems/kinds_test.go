@@ -210,7 +210,7 @@ func projectExamples() map[problems.Kind]example {
 			w.exit("old1", "old2", "old3", "old4")
 		}},
 		problems.SiteFailing:   {siteKey, "shop/web fails its visitors", (*world).failVisitors},
-		problems.WorkspaceHeld: {"app/shop//default/held/", "shop is held for an update", func(w *world) { w.hold(0) }},
+		problems.WorkspaceHeld: {"app/shop//default/held/", "shop is paused for an update", func(w *world) { w.hold(0) }},
 		problems.AppInMaintenance: {"app/shop/web/default/maintenance/", "shop/web is in maintenance", func(w *world) {
 			put(w, &hostnamepb.Site{App: shop("web"), Maintenance: &hostnamepb.Maintenance{Since: in(0)}})
 		}},

@@ -43,7 +43,7 @@ func TestAStoreThatFillsIsTold(t *testing.T) {
 		w.addCopies()
 		w.addTarget("good")
 		w.Report("b", &machinepb.Facts{BootId: "boot1", Store: &copiespb.StoreFacts{UsedBytes: 90, LimitBytes: 100}})
-		w.says(w.hears(soon, "The store of volumes on b needs attention")[0], "nearly full")
+		w.says(w.hears(soon, "The volume storage on b needs attention")[0], "nearly full")
 	})
 }
 

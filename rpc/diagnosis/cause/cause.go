@@ -150,9 +150,9 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 		cause.Advice = adviseResuming("It was drained. Switch it on, and then resume it.")
 	case m.Drained() && now.Sub(since) < rebootTime:
 		cause.Planned = true
-		cause.Remedy = "Wait if it is restarting, and otherwise switch it on. It gets its work back by itself."
+		cause.Remedy = "Wait if it is restarting, and otherwise switch it on. It gets its work back automatically."
 	case wasShortOfMemory(m.Row, now):
-		cause.Title = "Machine " + m.Name + " was short of memory, and does not answer."
+		cause.Title = "Machine " + m.Name + " was short of memory, and does not respond."
 		cause.Remedy = "Wait a few minutes, and otherwise restart it. Then limit the memory of its largest app."
 	case m.Row == nil:
 		cause.Remedy = switchOn + `see "waypoint help troubleshooting".`

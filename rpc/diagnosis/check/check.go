@@ -129,7 +129,7 @@ func (k *checker) add(host string, f *machinepb.Finding) {
 	}
 	f.Effect = machinepb.Finding_EFFECT_NOTE
 	f.BlocksDrain = false
-	f.Text = fmt.Sprintf("if %s goes off, which has no server or runner under that name: %s", host, f.GetText())
+	f.Text = fmt.Sprintf("if %s fails, which has no server or runner under that name: %s", host, f.GetText())
 	k.addGeneral(f)
 }
 
@@ -176,9 +176,9 @@ func Conclude(result *machinepb.CheckResponse) {
 	}
 	result.Survives = len(harms) == 0
 	result.Safe = result.GetSurvives() && !interrupts
-	result.Summary = "Any one machine can go off."
+	result.Summary = "Any one machine can fail safely."
 	if !result.GetSurvives() {
-		result.Summary = "Not every machine can go off: " + strings.Join(harms, ", and ") + "."
+		result.Summary = "Not every machine can fail safely: " + strings.Join(harms, ", and ") + "."
 	}
 	if result.GetOnlyMachine() {
 		concludeOnlyMachine(result)

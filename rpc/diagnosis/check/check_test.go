@@ -127,7 +127,7 @@ func TestQuorums(t *testing.T) {
 		return func(c *inventory.Cluster) { c.Machines[2].Row.Drain = &machinepb.Drain{Phase: phase} }
 	}
 	runScenarios(t, []scenario{
-		{name: "three healthy machines", says: "Any one machine can go off."},
+		{name: "three healthy machines", says: "Any one machine can fail safely."},
 		{name: "another machine is drained", change: drainOfC(machinepb.Drain_PHASE_DRAINED), want: both,
 			says: "first bring back c"},
 		{name: "another machine is healthy and resuming", change: drainOfC(machinepb.Drain_PHASE_RESUMING)},
@@ -193,7 +193,7 @@ func TestApps(t *testing.T) {
 			want: "b stops replicas-together"},
 		{name: "scaled to zero", change: app(inventory.App{Platform: mobility.Pinned, Home: "a"})},
 		{name: "down already", change: app(inventory.App{Replicas: 1}), want: "* stops already-down",
-			says: "Not every machine can go off: an app is down already."},
+			says: "Not every machine can fail safely: an app is down already."},
 		{name: "pinned", change: app(inventory.App{Replicas: 2, Platform: mobility.Pinned, Home: "c"}, "c", "c"),
 			want: "c stops bound-app blocks", says: "volumes or directories"},
 		{name: "processes", change: app(inventory.App{Replicas: 1, Platform: mobility.Processes, Home: "a"}),
@@ -201,11 +201,11 @@ func TestApps(t *testing.T) {
 		{name: "plain containers", change: app(inventory.App{Replicas: 1, Platform: mobility.Containers, Home: "a"}),
 			want: "a stops bound-app blocks", says: "plain containers"},
 		{name: "on a laptop", change: app(inventory.App{Replicas: 1, Platform: mobility.Processes, Home: "laptop"}),
-			want: "* note bound-app", says: "if laptop goes off"},
+			want: "* note bound-app", says: "if laptop fails"},
 		{name: "one replica without the entrypoint", change: app(inventory.App{Replicas: 1, Untracked: true}),
-			want: "* stops single-replica", says: "Any one machine can go off."},
+			want: "* stops single-replica", says: "Any one machine can fail safely."},
 		{name: "pinned without the entrypoint", change: app(inventory.App{Replicas: 1, Platform: mobility.Pinned, Untracked: true}),
-			want: "* stops bound-app", says: "Not every machine can go off: an app stops with its machine."},
+			want: "* stops bound-app", says: "Not every machine can fail safely: an app stops with its machine."},
 		{name: "several without the entrypoint", change: app(inventory.App{Replicas: 3, Untracked: true}),
 			want: "* note not-checked"},
 	})
@@ -248,7 +248,7 @@ func TestDatabases(t *testing.T) {
 	down := func(name string) inventory.Member { return inventory.Member{Machine: name} }
 	runScenarios(t, []scenario{
 		{name: "no bucket", change: db(func(d *inventory.Database) { d.Backup.Bucket = "" }),
-			want: "* note no-outside-backup", says: "Any one machine can go off."},
+			want: "* note no-outside-backup", says: "Any one machine can fail safely."},
 		{name: "failing backups", change: db(func(d *inventory.Database) { d.Backup.Problem = "backups fail" }),
 			want: "* note backup-problem"},
 		{name: "one member", change: db(func(d *inventory.Database) { d.Members = d.Members[:1] }),
@@ -291,7 +291,7 @@ func TestVolumes(t *testing.T) {
 		{name: "on other machines", change: volume(90*time.Minute, inventory.Backup{Keepers: []string{"a", "c"}}),
 			want: "b loses volume, * note no-outside-backup", says: "backup 1h30m ago, which is on a and c"},
 		{name: "in a bucket", change: volume(time.Hour, inventory.Backup{Bucket: "s3://acme"}), want: "b loses volume",
-			says: "Not every machine can go off: data is lost with b."},
+			says: "Not every machine can fail safely: data is lost with b."},
 	})
 }
 

@@ -39,7 +39,7 @@ func (k *checker) checkCopies(volume inventory.Volume) {
 		text := name + " has no copy that is up to date: its newest writes are lost"
 		k.add(volume.Machine, loss(NoCurrentCopy, volume.Ref, text, "wait for its copies to catch up: "+seeVolumes))
 	case copies.GetOptions().GetAsynchronous():
-		text := name + " is taken over, but can lose its last writes: answers do not wait for its copies"
+		text := name + " fails over, but can lose its last writes: responses do not wait for its copies"
 		k.add(volume.Machine, note(AsyncReplication, volume.Ref, text, "remove synchronous = false from its block"))
 	}
 	for _, lag := range copies.Holder(copies.GetWriter()).GetHolding().GetLags() {

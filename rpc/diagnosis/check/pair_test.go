@@ -18,7 +18,7 @@ func TestTheFirstOfTwoMachinesCanBeDrainedButNotLost(t *testing.T) {
 	second.Runner.SwarmRole = runnerpb.SwarmRole_SWARM_ROLE_WORKER
 
 	result := Run(c)
-	if got := result.GetSummary(); got != "Not every machine can go off: something stops without a." {
+	if got := result.GetSummary(); got != "Not every machine can fail safely: something stops without a." {
 		t.Errorf("the summary is %q", got)
 	}
 	if blockers := Blockers(result, "a", machinepb.Drain_REASON_REBOOT); len(blockers) > 0 {

@@ -41,7 +41,7 @@ func (k *checker) checkPauses(f forecast) {
 			k.add(f.machine, pause(Failover, db.Ref, name+" fails over", failoverSeconds))
 		case outcome == machinepb.Workload_OUTCOME_STOPS, f.has(ServerQuorum, nil):
 		case slices.ContainsFunc(db.Members, confirmsHere):
-			k.add(f.machine, pause(Failover, db.Ref, name+" holds writes until another replica is in sync", failoverSeconds))
+			k.add(f.machine, pause(Failover, db.Ref, name+" pauses writes until another replica is in sync", failoverSeconds))
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestOnlyWhatComesBackByItselfIsAPause(t *testing.T) {
 			if got := pauses(result); got != tt.want {
 				t.Errorf("the pauses are %q, want %q", got, tt.want)
 			}
-			reassures := result.GetSummary() == "Any one machine can go off."
+			reassures := result.GetSummary() == "Any one machine can fail safely."
 			if result.GetSurvives() != tt.survives || reassures != tt.survives || result.GetSafe() != tt.safe {
 				t.Errorf("survives: %v, safe: %v, %s", result.GetSurvives(), result.GetSafe(), result.GetSummary())
 			}

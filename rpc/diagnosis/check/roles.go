@@ -150,7 +150,7 @@ func (k *checker) checkURLServers() {
 	k.checkLastServer(servesURLs, "the URLs of apps", "url_addr")
 	k.checkLastServer(servesDNS, "DNS for "+k.Domain, "dns_addr")
 	if !slices.ContainsFunc(servers, func(m *inventory.Machine) bool { return servesDNS(m) || m.Server.UpdatesDNS }) {
-		text := fmt.Sprintf("the servers do not answer for %s in DNS: unless a load balancer is in front of them, "+
+		text := fmt.Sprintf("the servers are not the name servers of %s: unless a load balancer is in front of them, "+
 			"visitors wait for a machine that is off", k.Domain)
 		remedy := `set dns_addr on all servers, and create the records that "waypoint operator url check" lists`
 		k.addGeneral(note(FixedDNS, nil, text, remedy))

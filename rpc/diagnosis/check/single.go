@@ -6,7 +6,7 @@ import (
 	"waypoint/api/machinepb"
 )
 
-const moreMachines = "A second machine would keep copies of volumes, and with a third, any one could go off."
+const moreMachines = "A second machine would keep copies of volumes, and with a third, any one could fail safely."
 
 // checkOnlyMachine checks what a cluster of one machine needs to come back on another one.
 func (k *checker) checkOnlyMachine() {

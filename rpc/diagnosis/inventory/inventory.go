@@ -77,7 +77,7 @@ func (c *Cluster) StoreProblem(m *Machine) string {
 	case store.GetUnsupported() != "":
 		return "it cannot keep volumes with copies: " + store.GetUnsupported()
 	case state.StoreProblem(store) != "":
-		return "its store of volumes " + state.StoreProblem(store)
+		return "its volume storage " + state.StoreProblem(store)
 	}
 	return ""
 }

@@ -55,7 +55,7 @@ func (s *scan) checkDNSProvider() {
 		})
 	}
 	if reported && s.Problem(key) == nil {
-		s.ended(key, "The DNS provider is up to date again", "Its records lead to the servers that are up.")
+		s.ended(key, "The DNS provider is up to date again", "Its records point to the servers that are up.")
 	} else if !reported && clusterpb.HasDNSProvider(nodes) {
 		s.unknown(key) // A new leader has not tried yet.
 	}

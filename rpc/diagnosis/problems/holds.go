@@ -30,7 +30,7 @@ func (s *scan) checkHolds() {
 	for _, app := range s.apps {
 		key := holdKey(app)
 		if !seen[key] && s.Problem(key) == nil {
-			s.appEnded(key, workspaceOf(app), " is no longer held")
+			s.appEnded(key, workspaceOf(app), " is no longer paused")
 		}
 		seen[key] = true
 	}
@@ -42,7 +42,7 @@ func (s *scan) holdProblem(ref *apppb.Ref, u *updatepb.Update) *Problem {
 		Key:     holdKey(ref),
 		Kind:    WorkspaceHeld,
 		Subject: inProject("project", ref),
-		Title:   AppName(ref) + " is held for an update",
+		Title:   AppName(ref) + " is paused for an update",
 		Detail:  DescribeJob(job) + " is in progress, and is reverted if its job is canceled",
 		Impact:  "Visitors wait, and then get the maintenance page. Ports and schedules wait too.",
 		Remedy:  "waypoint job watch " + u.GetJobId(),
@@ -67,7 +67,7 @@ func (s *scan) holdProblem(ref *apppb.Ref, u *updatepb.Update) *Problem {
 		p.advice.note = "The job needs a runner on " + job.GetSpec().GetLost().GetHost() + "."
 		p.Remedy += `; if that job lacks a runner, run "waypoint runner agent" on ` + job.GetSpec().GetLost().GetHost()
 	}
-	p.Remedy += fmt.Sprintf(`; as a last resort, "waypoint job cancel -force %s" ends the hold `+
+	p.Remedy += fmt.Sprintf(`; as a last resort, "waypoint job cancel -force %s" ends the pause `+
 		"with apps and data that may be half changed", u.GetJobId())
 	return p
 }

@@ -65,7 +65,7 @@ func faults(c *inventory.Cluster, m *inventory.Machine, found map[string]*Proble
 	case silence > inventory.FactsLifetime:
 		all = append(all, "its machine service has not reported for "+amount.Span(silence))
 	case m.Connected() && !m.Up():
-		all = append(all, "its machine service does not answer the leader")
+		all = append(all, "its machine service does not respond to the leader")
 	case m.Row.GetFacts().GetProblem() != "":
 		all = append(all, m.Row.GetFacts().GetProblem())
 	}
@@ -160,7 +160,7 @@ func (s *scan) isSilent(m *inventory.Machine) bool {
 }
 
 func (s *scan) checkStore(m *inventory.Machine) {
-	what := "The store of volumes on " + m.Name
+	what := "The volume storage on " + m.Name
 	problem := state.StoreProblem(m.Row.GetFacts().GetStore())
 	if problem == "" {
 		s.ended(storeKey(m.Name), what+" is fine again", "")
@@ -172,7 +172,7 @@ func (s *scan) checkStore(m *inventory.Machine) {
 		Subject: named("machine", m.Name),
 		Title:   what + " needs attention",
 		Detail:  "the store on " + m.Name + " " + problem,
-		Impact:  "When a store is full, its apps cannot write and its copies fall behind.",
+		Impact:  "When volume storage is full, its apps cannot write and its copies fall behind.",
 		Remedy:  state.StoreRemedy,
 		advice: advise(inspect).withNote("If it is full, free some disk space, or remove volumes.").
 			withCommand(m.Name, diskUsageCommand),

@@ -69,7 +69,7 @@ func (s *scan) checkPosts(project, kind string, status *notifypb.Status) {
 		Title:   what + " does not get " + kind,
 		Detail:  status.GetError(),
 		Since:   status.GetFailingSince(),
-		Impact:  "Deployments go on, but the host does not show how they end.",
+		Impact:  "Deployments continue, but the host does not show how they end.",
 		Remedy:  "waypoint project inspect " + project,
 		advice:  advise(editSource),
 		Hold:    SlowGrace,

@@ -104,7 +104,7 @@ func (s *scan) checkServer(m *inventory.Machine, impact string) {
 		Kind:    ServerLost,
 		Subject: named("server", m.Server.Name),
 		Title:   what + " is lost",
-		Detail:  "it does not answer at " + m.Server.Addr,
+		Detail:  "it does not respond at " + m.Server.Addr,
 		Impact:  impact,
 		Remedy:  "waypoint operator members",
 		advice:  advise(inspect).withCommand(m.Name, "sudo systemctl status waypoint-server"),

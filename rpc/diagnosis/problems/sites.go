@@ -74,10 +74,10 @@ func (r requests) failing(maxAge time.Duration) string {
 }
 
 func (t tally) describe() string {
-	got := "a server error or no answer"
+	got := "a server error or no response"
 	switch t.failed {
 	case 0:
-		got = "no answer"
+		got = "no response"
 	case t.bad():
 		got = "a server error"
 	}

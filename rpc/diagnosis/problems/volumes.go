@@ -163,7 +163,7 @@ func copiesKinds() []copiesKind {
 		{state.TroubleRebuilt, VolumeRebuilt, warning, 0, " had a bad copy", " has had no more bad copies",
 			"Its apps run, but a disk may be failing."},
 		{state.TroubleAside, VolumeAside, warning, SlowGrace, " may lack files", " has no former files any more",
-			"Its apps run, perhaps without the last writes before the takeover."},
+			"Its apps run, perhaps without the last writes before the failover."},
 	}
 }
 
