@@ -162,6 +162,10 @@ func (all structs) documented(name string) bool {
 // these attributes and blocks to docs/guides/from-waypoint.md.
 var withoutEffect = regexp.MustCompile("^(\\w+|Each `\\w+` block) (has no effect|is not supported)")
 
+// usualDefault matches the defaults that the reference states once for all attributes.
+var usualDefault = regexp.MustCompile(
+	` (The default is false|There are none by default|It has no default|It is empty by default|By default, there are none)\.`)
+
 // table describes the attributes and blocks of a type. It fails the test for each description that is not made of
 // whole sentences.
 func (all structs) table(t *testing.T, name string) string {
@@ -181,7 +185,7 @@ func (all structs) table(t *testing.T, name string) string {
 		case "":
 			typ += ", required"
 		}
-		text += fmt.Sprintf("| `%s` | %s | %s |\n", f.name, typ, cell(meaning))
+		text += fmt.Sprintf("| `%s` | %s | %s |\n", f.name, typ, cell(usualDefault.ReplaceAllString(meaning, "")))
 	}
 	return text + "\n"
 }
