@@ -56,7 +56,12 @@ type round struct {
 }
 
 // TestRandomOperator begins rounds for FAULTS_DURATION. The seed in FAULTS_SEED decides their commands, their faults,
-// and the moments of both.
+// and the moments of both. After each round:
+//
+//   - Each confirmed row and file exists, unless a command has said beforehand that it drops the writes of that time.
+//   - A command that has reported success has done its work.
+//   - The site serves again. The operator repeats a command only if a message says so.
+//   - No hold, job, drain, fork, spare database or spare volume remains.
 func TestRandomOperator(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("FAULTS_DURATION"), "5m"))
 	must.NoError(t, err)

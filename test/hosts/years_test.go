@@ -24,6 +24,10 @@ const (
 )
 
 // TestYears gives its cluster no command that changes anything, apart from deployments and the restore at the end.
+//
+// It moves the clocks of the lab's processes in steps of 15 days, so hourly work runs only once in each step. Its servers
+// therefore keep far fewer jobs, sessions and old deployments than usual, and clean up every few seconds. Patching is off,
+// and the times of files stay real.
 func TestYears(t *testing.T) {
 	c := startAgingCluster(t)
 	var firstYear, secondYear map[string]int64

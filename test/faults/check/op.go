@@ -6,7 +6,23 @@
 // A call has succeeded, was rejected by its condition, was definitely not applied, or is
 // unknown. The model of a register includes its version, so a lost or repeated write shows even
 // if nobody reads it. The workload replaces a register after 250 operations or an unknown
-// result, which keeps the search short. docs/contributing/tests.md lists what each checker cannot see.
+// result, which keeps the search short.
+//
+// # Workloads
+//
+//   - registers: Reads, writes and compare-and-set of variables are linearizable, which Porcupine verifies. Deletions
+//     are not checked, nor how old the result of a stale read is.
+//   - snapshots: When one call changes two variables, no read sees only one of the two changes. Lost writes are not
+//     checked.
+//   - set: Clients add unique names. Every acknowledged name is on every node at the end, and was added only once. A name
+//     may vanish for a while and return.
+//   - jobs: Each job completes exactly once, and two attempts of a job never run at the same time. Overlaps of less than
+//     0.1 s are not checked, nor runners that are suspended.
+//   - instances: No app exits, restarts or hangs for 10 s or more.
+//   - logs: Each log line arrives once and in order, or lies in a gap that is reported to the reader. The last lines of an
+//     instance that exits while it is disconnected are not checked.
+//   - exec: An exec session echoes its input unchanged, or ends with an error. Terminals, signals and exit codes are not
+//     checked.
 package check
 
 import (
