@@ -47,10 +47,10 @@ func serviceIsStopped(l *Lab) {
 func storeIsFull(l *Lab) {
 	t, o := l.t, newOutage(l)
 	leaveNoRoom(o.writer, "/var/log/import.log")
-	o.follow(t, "A store is full", nil)
+	o.follow(t, "Volume storage is full", nil)
 	l.Until(recovery, func() error {
 		list, err := Output(l.Laptop("waypoint", "machine", "list"))
-		if strings.Contains(list, "its store") {
+		if strings.Contains(list, "its volume storage") {
 			return fmt.Errorf("the store has not grown:\n%s", list)
 		}
 		return err
@@ -70,7 +70,7 @@ func noCopyTakesOver(l *Lab) {
 	for _, undo := range undos {
 		undo()
 	}
-	o.follow(t, "No copy takes over", map[string]func(){"waypoint volume list": func() {
+	o.follow(t, "A volume does not fail over", map[string]func(){"waypoint volume list": func() {
 		o.write("after-loss")
 		l.PowerOn(o.writer.Name)
 	}})

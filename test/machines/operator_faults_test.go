@@ -43,6 +43,9 @@ var (
 	showsFailure = regexp.MustCompile(`^(Error: |inactive\n|1 problem found)`)
 	pipeToSSH    = regexp.MustCompile(`^(.*) \| ssh root@(n\d) (.*)`)
 	joinToken    = regexp.MustCompile(`wpj_[\w.-]+`)
+	// needsRemote matches the jobs of troubleshooting.md. They are remote by default only after "machine init", and
+	// these machines are set up by hand.
+	needsRemote = regexp.MustCompile(`^waypoint (rollback|restore -newest|database (replace|destroy))\b`)
 )
 
 // follow runs all commands under a heading of the page, in order, and checks that they print what the page shows.
@@ -56,6 +59,7 @@ func (o *operator) follow(t *testing.T, heading string, pending meanwhile) {
 			}
 		}
 		command := harness.Typed{Machine: o.adapt(shown.Machine), Line: o.adapt(shown.Line), Output: o.adapt(shown.Output)}
+		command.Line = needsRemote.ReplaceAllString(command.Line, "$0 -remote")
 		var printed string
 		attempt := func() (err error) {
 			printed, err = o.typeIn(t.Context(), command)

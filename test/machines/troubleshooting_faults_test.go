@@ -72,6 +72,7 @@ func (in *installation) diskIsFull(t *testing.T) {
 			waypoint config set -project=other A=$value B=$value C=$value D=$value
 		done`)
 	in.follow(t, "A disk is full", nil)
+	in.awaitVoters(t)
 }
 
 // databaseHasNoPrimary stops Docker on the two machines that have all confirmed writes.
@@ -99,7 +100,8 @@ func (in *installation) databaseHasNoPrimary(t *testing.T) {
 func (in *installation) machineIsGone(t *testing.T) {
 	in.backUp(t)
 	in.lose(t, "n3")
-	in.follow(t, "A machine is gone", meanwhile{"waypoint status": func() { in.replaceByHand(t) }})
+	in.follow(t, "A machine is down", meanwhile{"waypoint status": func() { in.replaceByHand(t) }})
+	in.awaitVoters(t)
 	in.awaitOrders(t, 1000)
 }
 
@@ -118,7 +120,8 @@ func (in *installation) mostMachinesAreGone(t *testing.T) {
 	in.makeAsynchronous(t, "n1")
 	in.backUp(t)
 	in.lose(t, "n2", "n3")
-	in.follow(t, "Most machines are gone", meanwhile{"waypoint operator members": func() { in.recoverByHand(t) }})
+	in.follow(t, "Most machines are down", meanwhile{"waypoint machine list": func() { in.recoverByHand(t) }})
+	in.awaitVoters(t)
 	in.awaitOrders(t, 1001)
 }
 
@@ -180,6 +183,12 @@ func (in *installation) killMember(t *testing.T, name string) {
 	member, err := in.machines[name].Container(t.Context(), "label=waypoint.member", "volume=/waypoint/data")
 	must.NoError(t, err)
 	must.NoError(t, member.Kill(t.Context()))
+}
+
+// awaitVoters waits for all three servers. On the page, a machine is already "up" when only its runner is connected.
+func (in *installation) awaitVoters(t *testing.T) {
+	t.Helper()
+	in.await(t, "waypoint operator members", `(?s)(alive +voter.*){3}`)
 }
 
 func (in *installation) awaitOrders(t *testing.T, want int) {
