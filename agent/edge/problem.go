@@ -107,7 +107,7 @@ func tooBusy(host string) *problem {
 func brokenAnswer(host string) *problem {
 	return &problem{
 		status: http.StatusBadGateway,
-		title:  fmt.Sprintf("The app at %s closed the connection without an answer.", host),
+		title:  fmt.Sprintf("The app at %s closed the connection without a response.", host),
 		text:   `The request may have been carried out. "waypoint logs" tells its developers more.`,
 		reason: noAnswer,
 	}
@@ -117,7 +117,7 @@ func unconfirmed(host string) *problem {
 	return &problem{
 		status: http.StatusServiceUnavailable,
 		title:  fmt.Sprintf("The outcome of your request to %s is unknown.", host),
-		text: "The app has answered, but its data could not be saved on a second machine. " +
+		text: "The app responded, but its data could not be saved on a second machine. " +
 			`Check whether the request took effect before you repeat it. "waypoint status" tells its developers why.`,
 		reason: notCopied,
 	}
@@ -148,7 +148,7 @@ func ambiguousPath() *problem {
 }
 
 func otherNetwork(host string, client netip.Addr, known bool) *problem {
-	from := "Your proxy has not said where you come from."
+	from := "Your proxy did not report your address."
 	if known {
 		from = fmt.Sprintf("Your address is %s.", client)
 	}

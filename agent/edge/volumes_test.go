@@ -334,7 +334,7 @@ func TestDeposedMachinesLoseTheirRequests(t *testing.T) {
 		dead.Store(false)
 		b.putVolume("data", beginHandover(copiespb.Handover_REASON_TAKEOVER))
 		b.putVolume("data", deposeWriter)
-		b.has(post, "502 [complete] The app at web.localhost closed the connection without an answer.")
+		b.has(post, "502 [complete] The app at web.localhost closed the connection without a response.")
 
 		// The instance on the dead machine still counts as ready. The PUT had no answer, so it can be repeated.
 		b.putVolume("data", activateOnB)

@@ -86,5 +86,5 @@ func TestABrowserRehearsesUpdatesAndSetsTheWeek(t *testing.T) {
 	web.open("/p/clicks")
 	web.follow("Weekly update")
 	web.send(url.Values{"start": {"sat 04:00 Europe/Berlin"}, "follow": {"minor"}, "min-age": {"1d"}})
-	web.find(`(begins at sat 04:00 Europe/Berlin, and also takes minor versions)`)
+	web.find(`(begins at sat 04:00 Europe/Berlin, and also installs minor versions)`)
 }

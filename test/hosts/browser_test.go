@@ -142,7 +142,7 @@ func (w *world) deleteAndBringBack(b *chromium.Browser) {
 	b.Fill("confirm", "notes")
 	b.Press("Delete the project")
 	b.Poll(`location.pathname === "/data/deleted" || document.querySelector(".failure") !== null`)
-	b.Press("Bring back notes")
+	b.Press("Restore notes")
 	b.Press("Restore")
 	b.AwaitJob()
 	w.awaitTrustedPage(notesSite, "build two: remember.")

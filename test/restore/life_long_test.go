@@ -68,7 +68,7 @@ func TestADeletedSiteComesBackInABrowser(t *testing.T) {
 	b.Poll(`location.pathname === "/data/deleted" || document.querySelector(".failure") !== null`)
 	b.Shows("With its project")
 	b.Picture("life-deleted")
-	b.Press("Bring back shop")
+	b.Press("Restore shop")
 	b.Picture("life-bring-back")
 	b.Press("Restore")
 	b.AwaitJob()

@@ -79,7 +79,7 @@ func TestATemplateOfTheChosenRepositoryLeadsToTheReview(t *testing.T) {
 	b, h := open(t), keyboard{}
 	b.login(site.Token, "/new")
 	h.press(b, "Template Ready-made software, such as a blog, a wiki or analytics")
-	b.reaches("No repository of templates is chosen")
+	b.reaches("No template repository is chosen")
 	inspect(b, "templates-empty")
 	b.chooseTemplates(h, url)
 	b.reaches("32 templates from")
@@ -125,7 +125,7 @@ func TestATemplateOfTheChosenRepositoryLeadsToTheReview(t *testing.T) {
 	inspect(b, "templates-repository")
 	b.replaceValue("repository", "none")
 	h.press(b, "Save")
-	b.reaches("No repository of templates is chosen")
+	b.reaches("No template repository is chosen")
 }
 
 // checkLogoCannotRun checks the headers that keep a browser from showing a logo as a page of the UI.

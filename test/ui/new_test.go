@@ -83,7 +83,7 @@ func TestNewProjectFromAPastedFileByKeyboard(t *testing.T) {
 	inspect(b, "new-deployed")
 
 	h.press(b, "Add a domain")
-	b.reaches("By the cluster")
+	b.reaches("Assigned by the cluster")
 	h.fill(b, "Domain", "pasted.test")
 	h.press(b, "Add the domain")
 	b.reaches("//pasted.test")
@@ -176,7 +176,7 @@ services:
 	h.fill(b, "Project name", "hello")
 	h.fill(b, "Compose file, template or waypoint.hcl", template)
 	h.press(b, "Create and check")
-	b.shows("exists already")
+	b.shows("already exists")
 	inspect(b, "new-paste")
 	b.replaceValue("name", "blog")
 	h.press(b, "Create and check")

@@ -27,7 +27,7 @@ func TestTargetsAreManagedByKeyboard(t *testing.T) {
 	press("add a target", "#url", in.URL+kb.Tab+"ops"+kb.Enter)
 	b.shows("Nothing sent yet")
 	press("test it", `form[action$="/test"] button`, kb.Enter)
-	b.shows("ops has accepted the test message")
+	b.shows("ops accepted the test message")
 	_, err := in.Await(t.Context(), 1)
 	must.NoError(t, err)
 	b.poll(hidden)

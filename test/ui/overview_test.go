@@ -65,7 +65,7 @@ func ordinaryCluster(problems, volumeProblem, integrity string) map[string]strin
 		databasepb.DatabaseService_ListDatabases_FullMethodName: `{}`,
 		volumepb.VolumeService_List_FullMethodName:              `{"volumes": [` + strings.Join(volumes, ",") + `]}`,
 		machinepb.MachineService_List_FullMethodName: `{"machines": [` + strings.Join(machines, ",") + `],
-			"check": {"survives": true, "summary": "Any one machine can go off.", "machines": [{"machine": "n2"}, {"machine": "n3"},
+			"check": {"survives": true, "summary": "Any one machine can fail safely.", "machines": [{"machine": "n2"}, {"machine": "n3"},
 				{"machine": "n1", "findings": [{"effect": 2, "pauseSeconds": 30, "text": "hello/web starts on another machine."}]}]}}`,
 		deploymentpb.DeploymentService_Status_FullMethodName: `{"problemsKnown": true, "problems": ` + problems + `, "apps": [{"app": ` + web + `,
 			"healthy": true, "summary": "1 of 1 instance ready", "deployment": {"sequence": 12, "createdAt": "@3h"}, "released": {"sequence": 12}, "urls": ["https://hello.example.com"]}]}`,

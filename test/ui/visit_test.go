@@ -89,7 +89,7 @@ func TestAVisitorLogsInAndComesBackToTheApp(t *testing.T) {
 
 	for _, path := range []string{"/p/wiki/wiki", "/cluster", "/new", "/"} {
 		b.do("open "+path, chromedp.Navigate(address(path)))
-		b.reaches("only opens apps")
+		b.reaches("you can only open apps")
 	}
 	inspect(b, "visitor")
 	mouse{}.press(b, "Log out")

@@ -83,7 +83,7 @@ func (v *view) buttonFor(action deploymentpb.Advice_Action, s *deploymentpb.Subj
 	case deploymentpb.Advice_ACTION_CREATE_USER_TOKEN:
 		link, isAllowed = pageLink{"Create a token", "/access/new"}, true
 	case deploymentpb.Advice_ACTION_ABANDON_JOB:
-		link, isAllowed = pageLink{"Give up the revert", subjectPath(s) + "/abandon"}, v.Developer()
+		link, isAllowed = pageLink{"Abandon the revert", subjectPath(s) + "/abandon"}, v.Developer()
 	}
 	return adviceButton{link, action == deploymentpb.Advice_ACTION_RESUME_MACHINE}, isAllowed && link.Path != ""
 }
@@ -142,7 +142,7 @@ func linkInCluster(action deploymentpb.Advice_Action, s *deploymentpb.Subject) p
 		deploymentpb.Advice_ACTION_SET_DOMAIN:          {"Set the cluster's domain", "/start/domain"},
 		deploymentpb.Advice_ACTION_SHOW_DOMAINS:        {"Check DNS and HTTPS", "/start"},
 		deploymentpb.Advice_ACTION_CREATE_RUNNER_TOKEN: {"Create a runner token", "/access/new?kind=runner"},
-		deploymentpb.Advice_ACTION_CLEAR_MARK:          {"Go on with this cluster", "/cluster/mark"},
+		deploymentpb.Advice_ACTION_CLEAR_MARK:          {"Continue with this cluster", "/cluster/mark"},
 		deploymentpb.Advice_ACTION_ADD_CERTIFICATE:     {"Add a certificate", "/cluster/certificate"},
 		deploymentpb.Advice_ACTION_REPLACE_AUTHORITY:   {"Replace the authority", "/cluster/authority"},
 		deploymentpb.Advice_ACTION_ACCEPT_CLOCK:        {"Accept the clocks' time", "/cluster/clock"},

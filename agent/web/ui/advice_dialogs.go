@@ -83,12 +83,12 @@ func confineDialog(v *view) (*dialog, error) {
 	choice := entered(v, "allowances", "deny")
 	d := &dialog{
 		Title: "Confine project " + ref.GetProject(), Button: "Save", Back: pageLink{ref.GetProject(), projectPath(ref)},
-		Effects: []string{"The jobs of its previews and limited tokens have these allowances, with which they can " +
+		Effects: []string{"Jobs of this project's previews and limited tokens have the following allowances, which let them " +
 			"become root on the machines: " + strings.Join(allowance.OfConfined(), ", ") + "."},
 		Fields: []dialogField{{
 			Name: "allowances", Label: "Allowances", Value: choice,
 			Options: []dialogOption{{"deny", "Take them away"}, {"allow", "Keep them, and accept the risk"}},
-			Hint:    "A job that needs an allowance that you have taken away fails, and names it.",
+			Hint:    "If a job needs an allowance that you took away, the job fails and reports which one.",
 		}},
 	}
 	d.run = func() (string, error) {
@@ -110,14 +110,14 @@ func abandonRevertDialog(v *view) (*dialog, error) {
 	}
 	job := reply.GetJob()
 	if !job.GetSpec().Reverts() {
-		return nil, errs.New(errs.Conflict, "this job reverts no update: cancel it on its own page")
+		return nil, errs.New(errs.Conflict, "this job does not revert an update: cancel it on its own page")
 	}
 	d := &dialog{
-		Title: "Give up the revert of " + appName(appOf(job, "")), Button: "Give up the revert",
+		Title: "Abandon the revert of " + appName(appOf(job, "")), Button: "Abandon the revert",
 		Back:     pageLink{"Job", "/jobs/" + job.GetId()},
 		Name:     job.GetSpec().GetProject(),
 		Effects:  []string{"The job is canceled, and requests are no longer paused."},
-		Warnings: []string{"This is the last resort. Apps and data stay as they are now, which may be half changed."},
+		Warnings: []string{"This is the last resort. Apps and data stay in their current state, which may be only partly reverted."},
 	}
 	d.run = func() (string, error) {
 		_, err := jobpb.NewJobServiceClient(v.changes()).Cancel(v.ctx, &jobpb.CancelRequest{Id: job.GetId(), Force: true})

@@ -108,7 +108,7 @@ func (p *deploymentPage) Serves() bool { return p.Serving.GetId() == p.Deploymen
 // Label names the deployment, and says whether it serves the app.
 func (p *deploymentPage) Label() string {
 	if p.Serves() {
-		return version(p.Deployment.GetSequence()) + ", serves"
+		return version(p.Deployment.GetSequence()) + ", serving"
 	}
 	return version(p.Deployment.GetSequence())
 }

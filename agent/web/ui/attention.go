@@ -140,9 +140,9 @@ func (a *attention) summary() state {
 	case notices > 0:
 		return problemState(a.problems[0], words)
 	case len(a.Causes) == 1:
-		return warning("Everything runs, without machine " + a.Causes[0].GetMachine())
+		return warning("Everything is running without machine " + a.Causes[0].GetMachine())
 	case len(a.Causes) > 1:
-		return warning(fmt.Sprintf("Everything runs, without %d machines", len(a.Causes)))
+		return warning(fmt.Sprintf("Everything is running without %d of the machines", len(a.Causes)))
 	}
 	return state{}
 }

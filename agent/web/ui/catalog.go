@@ -70,7 +70,7 @@ func loadCatalog(v *view) (any, error) {
 func catalogDialog(v *view) (*dialog, error) {
 	if !v.Admin() {
 		return nil, errs.New(errs.PermissionDenied,
-			"only admins choose the repository of templates: ask an administrator")
+			"only admins can choose the template repository: ask an administrator")
 	}
 	present, err := chosenCatalog(v)
 	if err != nil {
@@ -91,7 +91,7 @@ func catalogDialog(v *view) (*dialog, error) {
 	choice, url = entered(v, "repository", choice), entered(v, "url", url)
 	ref := entered(v, "ref", present.GetRef())
 	return &dialog{
-		Title: "Repository of templates", Button: "Save", Back: pageLink{"Templates", catalogPath},
+		Title: "Template repository", Button: "Save", Back: pageLink{"Templates", catalogPath},
 		Effects: []string{"A runner fetches the repository now, and again only when an admin refreshes the list. " +
 			"Existing projects keep their files."},
 		Warnings: []string{"A template is somebody else's code. It chooses the images that run on your machines."},

@@ -73,7 +73,7 @@ func TestTheClusterPageHasEachServer(t *testing.T) {
 	v := &view{conn: &calls{}, User: &authpb.WhoAmIResponse{Role: authpb.Role_ROLE_VIEWER}}
 	var out strings.Builder
 	must.NoError(t, templates.execute(&out, "cluster", "live", content{v, page}))
-	for _, text := range []string{"Does not respond", "Not known", "4990 entries behind", "Failed: disk full", "zone=a", "With the role admin"} {
+	for _, text := range []string{"Does not respond", "Not known", "4990 entries behind", "Failed: disk full", "zone=a", "Admins can also check"} {
 		if !strings.Contains(out.String(), text) {
 			t.Errorf("%q is missing:\n%s", text, out.String())
 		}

@@ -144,7 +144,7 @@ func quorum(members []*clusterpb.Member) state {
 	case spare < 0:
 		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, q.Needed()))
 	case clusterpb.OnlyVoter(members) != nil:
-		return usual(fmt.Sprintf("Only %s votes, so the cluster cannot lose that server: that takes 3.",
+		return usual(fmt.Sprintf("Only %s votes, so the cluster stops if that server fails. Surviving a failure takes 3 servers.",
 			clusterpb.OnlyVoter(members).GetNode().GetName()))
 	case up < voters && spare == 0:
 		return warning(fmt.Sprintf("%d of %d servers respond. If one more is lost, changes wait until it is back.",
@@ -152,7 +152,7 @@ func quorum(members []*clusterpb.Member) state {
 	case up < voters:
 		return warning(fmt.Sprintf("%d of %d servers respond. The cluster can lose %d more.", up, voters, spare))
 	case spare == 0:
-		return usual("All servers respond. The cluster cannot lose one: that takes 3.")
+		return usual("All servers respond. The cluster needs 3 servers to survive the failure of one.")
 	default:
 		return usual(fmt.Sprintf("All %d servers respond. The cluster can lose %d of them.", voters, spare))
 	}
@@ -213,7 +213,7 @@ func submitUpgrade(v *view) (string, any, error) {
 func (p *upgradePage) assess(v *view) error {
 	if !v.Admin() {
 		return errs.New(errs.PermissionDenied,
-			"this needs the role admin: the report names everything that talks to the servers")
+			"this needs the role admin: the report lists everything that connects to the servers")
 	}
 	build := running.Build()
 	if p.Target != "" {

@@ -35,11 +35,11 @@ func acceptClockDialog(v *view) (*dialog, error) {
 	d := &dialog{
 		Title: "Accept the time of the servers' clocks", Button: "Accept", Back: backToOverview(),
 		Effects: []string{
-			fmt.Sprintf("The cluster's time is %s, but most clocks say %s.",
+			fmt.Sprintf("The cluster's time is %s, but most clocks show %s.",
 				exact(times.GetClusterTime()), exact(times.GetClocks())),
 		},
-		Warnings: []string{"The cluster's time never goes backward, and backups expire by it. " +
-			"If the clocks are wrong, set them instead."},
+		Warnings: []string{"The cluster's time never goes backward, and it decides when backups expire. " +
+			"If the clocks are wrong, correct them instead."},
 		Question: "Are the clocks right?",
 	}
 	d.run = func() (string, error) {
@@ -51,8 +51,8 @@ func acceptClockDialog(v *view) (*dialog, error) {
 
 func clearMarkDialog(v *view) (*dialog, error) {
 	d := &dialog{
-		Title: "Go on with this cluster", Button: "Go on", Back: backToOverview(),
-		Effects: []string{"One cluster was restored from the other's bucket. After this step, neither holds back: each " +
+		Title: "Continue with this cluster", Button: "Continue", Back: backToOverview(),
+		Effects: []string{"One cluster was restored from the other's bucket. If you continue, both are fully active: each " +
 			"runs its schedules, follows branches and images, and changes DNS records and certificates."},
 		Warnings: []string{"While both clusters run, workers can run twice, and visitors can write to either one."},
 		Question: "Is the other cluster off, or are both meant to run?",
@@ -68,8 +68,8 @@ func addCertificateDialog(v *view) (*dialog, error) {
 	chain := entered(v, "chain", "")
 	d := &dialog{
 		Title: "Add a certificate", Button: "Add", Back: backToOverview(),
-		Effects: []string{"All servers use it at once for the hosts that it names. " +
-			"It replaces the certificate that has the same first name."},
+		Effects: []string{"All servers immediately use the certificate for the hosts that it lists. " +
+			"It replaces any certificate whose first host name is the same."},
 		Fields: []dialogField{
 			{Name: "chain", Label: "Certificates", Multiline: true, Value: chain,
 				Hint: "Paste them in PEM format: yours first, then the intermediate ones."},
@@ -96,7 +96,7 @@ func replaceAuthorityDialog(v *view) (*dialog, error) {
 	d := &dialog{
 		Title: "Replace the certificate authority", Button: "Replace", Back: backToOverview(),
 		Effects: []string{"The leader makes a new certificate authority and gives it to all servers, which must be up. " +
-			"Everything continues to run, and clients that pin the present authority keep working."},
+			"Everything continues to run, and clients that pin the current authority keep working."},
 		Question: "Replace the certificate authority?",
 	}
 	for _, authority := range reply.GetAuthorities() {

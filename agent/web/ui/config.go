@@ -136,7 +136,7 @@ func scopeOf(ref *apppb.Ref, key string) (*configpb.Scope, error) {
 		s.Project = ref.GetProject()
 	case "all":
 	default:
-		return nil, errs.New(errs.Invalid, "choose whom the variable is for")
+		return nil, errs.New(errs.Invalid, "choose what the variable applies to")
 	}
 	if rest == "previews" {
 		s.Workspace = configpb.AllPreviews
@@ -323,7 +323,7 @@ func (p *variablePage) explainConflict(v *view) {
 		p.Error = fmt.Sprintf("Somebody has deleted %s since you opened this page. "+
 			"Nothing was saved. Save again to create it with your value.", p.Name)
 	case p.Version == 0:
-		p.Error = fmt.Sprintf("%s exists already for %s. "+
+		p.Error = fmt.Sprintf("%s already exists for %s. "+
 			"Nothing was saved. Save again to replace its value with yours.", p.Name, p.ForName)
 	default:
 		p.Error = fmt.Sprintf("Somebody has changed %s since you opened this page. "+

@@ -66,7 +66,7 @@ func (p *envPage) review(v *view) (*configpb.SetRequest, error) {
 	}
 	result := prepare.NewEnvImport()
 	if err := result.Read(".env", []byte(p.Text), nil); err != nil {
-		return nil, errs.New(errs.Invalid, "the text is no .env file: %w", err)
+		return nil, errs.New(errs.Invalid, "the text is not a valid .env file: %w", err)
 	}
 	current, err := configpb.NewConfigClient(v.conn).Get(v.ctx, &configpb.GetRequest{Scope: scope, Exact: true})
 	if err != nil {

@@ -144,7 +144,7 @@ func databaseBackups(s *databasepb.Status) state {
 		return warning(s.GetBackupAlarm())
 	}
 	if isPartOfBackup(s) {
-		return usual("Holds the data from before a restore, and ends with that backup")
+		return usual("Holds the data from before a restore, and is deleted with the backup from before that restore")
 	}
 	spec := s.GetDatabase().GetSpec()
 	if spec.GetDisposable() {

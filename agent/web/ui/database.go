@@ -128,7 +128,7 @@ func (p *storagePage) addDatabaseEvents(db *databasepb.Database) {
 	if engines.TraitsOf(db).Snapshots {
 		newest.Restore = restoreToPath(p.Ref, db.Name(), newest.At)
 	} else {
-		newest.Detail = "Changes are archived too, so a restore can go to any moment."
+		newest.Detail = "Changes are archived too, so you can restore to any point in time."
 		if backups.GetFullAt().AsTime().Before(newest.At.AsTime()) {
 			p.addPast(backupEvent{At: backups.GetFullAt(), State: usual("Full backup")})
 		}

@@ -108,7 +108,7 @@ func switchoverDialog(v *view) (*dialog, error) {
 		Subject: s.GetDatabase().GetId() + " " + member.GetName(),
 		Effects: []string{
 			fmt.Sprintf("A replica that has all writes takes over from %s on %s.", member.GetName(), member.GetHost()),
-			"That takes some seconds. Connections are cut, and new ones wait.",
+			"This takes a few seconds. Open connections are closed, and new connections wait.",
 		},
 	}
 	d.run = func() (string, error) {
@@ -157,11 +157,11 @@ func replaceDatabaseDialog(v *view) (*dialog, error) {
 		Subject: db.GetId() + " " + with.GetId(),
 		Effects: []string{
 			fmt.Sprintf("Database %s gets the name and the URL of %s, so the apps use it without a deployment. "+
-				"They have no database while its members restart.", with.Name(), db.Name()),
-			"The former database runs on under another name, with its data and backups, so you can go back.",
+				"The apps have no database while its members restart.", with.Name(), db.Name()),
+			"The replaced database keeps running under another name, with its data and backups, so you can switch back.",
 		},
 	}
-	d.warn(fmt.Sprintf("The apps will no longer see what only %s has, such as their latest writes.", db.Name()))
+	d.warn(fmt.Sprintf("The apps will no longer see data that exists only in %s, such as their latest writes.", db.Name()))
 	d.run = func() (string, error) {
 		spec := &jobpb.Spec{
 			Operation: jobpb.Operation_OPERATION_DATABASE_REPLACE,

@@ -53,7 +53,7 @@ func removalOf(v *view) (prepare.Removal, error) {
 	case !query.Has("workspace"):
 		return r, v.projectManagersOnly()
 	case r.Workspace == "":
-		return r, errs.New(errs.Invalid, "name the workspace to delete")
+		return r, errs.New(errs.Invalid, "specify the workspace to delete")
 	}
 	return r, v.developersOnly()
 }
@@ -141,12 +141,12 @@ func deleteDialog(v *view) (*dialog, error) {
 	}
 	if workspace == "" {
 		question.Title, question.Button, question.Name = "Delete project "+project, "Delete the project", project
-		question.Effects = append(question.Effects, "The project goes too, with its stored files, its variables and "+
+		question.Effects = append(question.Effects, "The project is deleted too, with its stored files, its variables and "+
 			"the settings of its repository. Tokens that are limited to it are suspended.")
 		question.warn(prepare.PasswordWarning(v.ctx, v.conn, project))
 	}
 	if d.force {
-		question.warn("The deletion goes on without machines that are not connected. What they have stays there.")
+		question.warn("The deletion skips machines that are not connected. Their containers and data stay on them.")
 	}
 	d.describeBackup(question)
 	if len(d.backup.Workspaces) > 0 {
@@ -166,7 +166,7 @@ func (d *deletion) describeBackup(question *dialog) {
 		who = "an admin can"
 	}
 	question.Effects = append(question.Effects,
-		d.backup.Sentence+" Until it expires, "+who+` bring the site back under "Deleted sites" on the page Data.`)
+		d.backup.Sentence+" As long as the bucket has that backup, "+who+` restore the site under "Deleted sites" on the Data page.`)
 	isSaved := map[string]bool{}
 	for _, w := range d.backup.Workspaces {
 		isSaved[w.GetWorkspace()] = true

@@ -52,7 +52,7 @@ func followDeletion(v *view) (*deletionPage, error) {
 		p.Jobs = append(p.Jobs, answer.GetJob())
 	}
 	if p.BacksUp {
-		p.judge(v, "no-backup", "Go on without a last backup")
+		p.judge(v, "no-backup", "Continue without a last backup")
 		return p, nil
 	}
 	previews, err := listPreviews(v, p.Project)
@@ -62,7 +62,7 @@ func followDeletion(v *view) (*deletionPage, error) {
 	p.Previews = slices.DeleteFunc(previews.GetPreviews(), func(preview *previewpb.Preview) bool {
 		return p.Workspace != "" && preview.GetWorkspace() != p.Workspace
 	})
-	p.judge(v, "force", "Go on without lost machines")
+	p.judge(v, "force", "Continue without lost machines")
 	return p, nil
 }
 
@@ -74,7 +74,7 @@ func (p *deletionPage) judge(v *view, option, optionText string) {
 		case job.GetEndedAt() == nil:
 			p.IsDone = false
 		case job.GetState() != jobpb.State_STATE_SUCCEEDED:
-			p.Failure = jobTitle(job) + " has not succeeded: " + cmp.Or(job.GetError(), "it was canceled")
+			p.Failure = jobTitle(job) + " did not succeed: " + cmp.Or(job.GetError(), "it was canceled")
 		}
 	}
 	dialog := deletePath(p.Project, "") + "?" + deletionOptions(v).Encode()
@@ -83,7 +83,7 @@ func (p *deletionPage) judge(v *view, option, optionText string) {
 	case p.Failure != "":
 		p.Links = []pageLink{{"Try again", dialog}, {optionText, withQuery(dialog, option, "on")}}
 	case p.IsDone && p.BacksUp && !slices.ContainsFunc(p.Jobs, isRecent):
-		p.Failure = "The last backup is too old by now, because the apps have gone on writing."
+		p.Failure = "The last backup is now out of date, because the apps kept writing data."
 		p.Links = []pageLink{{"Try again", dialog}}
 	}
 	p.IsDone = p.IsDone && p.Failure == ""
@@ -108,7 +108,7 @@ func continueDeletion(v *view) (string, error) {
 	isInUse := func(w doomedWorkspace) bool { return !w.found.GetContents().AppsAndData().IsEmpty() }
 	if p.BacksUp || slices.ContainsFunc(d.workspaces, isInUse) {
 		return "", errs.New(errs.Conflict, "project %s has changed since you confirmed the deletion, "+
-			"so that has stopped: begin it again on the project's page", p.Project)
+			"so the deletion stopped: start it again on the project's page", p.Project)
 	}
 	return destroyEmptyProject(v, p.Project)
 }

@@ -213,7 +213,7 @@ func (p *deployPage) checkReady(form url.Values) error {
 		return errs.New(errs.Conflict, "the project's files have changed since you opened this page: check them again")
 	}
 	if p.Foreign != nil && form.Get("replace") != p.Foreign.GetId() {
-		return errs.New(errs.Conflict, "the project was last deployed in another way: confirm that you replace that")
+		return errs.New(errs.Conflict, "the project was last deployed in another way: confirm that you want to replace that deployment")
 	}
 	for _, field := range p.Needed {
 		if field.GetRequired() && field.Value == "" {
@@ -269,7 +269,7 @@ func (p *deployPage) storeVariables(v *view, form url.Values) error {
 func (p *deployPage) discard(v *view, form url.Values) (string, error) {
 	name := p.Project.GetName()
 	if len(p.Project.GetApps()) > 0 {
-		return "", errs.New(errs.Conflict, `project %s has apps by now: use "waypoint project destroy"`, name)
+		return "", errs.New(errs.Conflict, `project %s now has apps: use "waypoint project destroy"`, name)
 	}
 	if len(p.Project.GetVolumes()) > 0 { // The command makes a last backup of them.
 		return "", errs.New(errs.Conflict, `project %s has volumes: use "waypoint project destroy"`, name)

@@ -72,10 +72,10 @@ func anyRoleDialogForm(path string, open func(*view) (*dialog, error)) form {
 func (d *dialog) submit(v *view) (string, error) {
 	if v.PostFormValue("subject") != d.Subject {
 		return "", errs.New(errs.Conflict,
-			"%s has changed since you opened this page, so nothing was done: read it again", d.Back.Text)
+			"%s has changed since you opened this page, so nothing was done: review this page again", d.Back.Text)
 	}
 	if d.Name != "" && strings.TrimSpace(v.PostFormValue("confirm")) != d.Name {
-		return "", errs.New(errs.Invalid, "the name does not match, so nothing was done: type %s to go on", d.Name)
+		return "", errs.New(errs.Invalid, "the name does not match, so nothing was done: type %s to continue", d.Name)
 	}
 	return d.run()
 }

@@ -88,7 +88,7 @@ func TestAVolumeMovesOnceAndOnlyForItsDevelopers(t *testing.T) {
 	n, id := startWithCopies(t)
 	b := n.open(n.UserWith(authpb.Role_ROLE_DEVELOPER, "shop"))
 	b.has(b.get("/data", http.StatusOK), true, dataVolume)
-	b.has(b.get(dataVolume, http.StatusOK), true, "written on a", "Up to date", "/move")
+	b.has(b.get(dataVolume, http.StatusOK), true, "primary on a", "Up to date", "/move")
 	b.get(dataVolume+"?workspace=staging", http.StatusNotFound)
 	form := b.dialog(dataVolume+"/move", "")
 	form.Set("to", "c")

@@ -88,7 +88,7 @@ func (r domainRow) HTTPSDetail() string {
 	case r.GetHttps() == nil:
 		return ""
 	case r.GetHttps().GetState() == hostnamepb.HTTPSState_HTTPS_STATE_FAILED && r.GetDns().IsMisdirected():
-		return "The cluster orders it again as soon as DNS points here."
+		return "The cluster orders the certificate again as soon as DNS points here."
 	}
 	return capital(r.GetHttps().GetDetail()) + "."
 }

@@ -118,7 +118,7 @@ func (v *view) developersOnly() error {
 // projectManagersOnly is developersOnly for a form that changes what the workspaces of a project share.
 func (v *view) projectManagersOnly() error {
 	if len(v.Limit()) > 0 {
-		return errs.New(errs.PermissionDenied, "this concerns all workspaces, and your token is limited to %s: "+
+		return errs.New(errs.PermissionDenied, "this affects all workspaces, and your token is limited to %s: "+
 			"ask somebody whose token is for the whole project", v.Limit())
 	}
 	return v.developersOnly()

@@ -87,18 +87,18 @@ func loadGuide(v *view, f *overviewFacts) ([]guideStep, error) {
 func bucketStep(settings *bucketpb.Settings, hasFile bool) guideStep {
 	step := guideStep{ID: "bucket", Title: "Bucket and recovery file"}
 	if settings == nil {
-		step.Text = "With a bucket of an S3-compatible store, your sites survive the loss of all machines."
+		step.Text = "With a bucket in S3-compatible storage, your sites survive the loss of all machines."
 		step.Links = []pageLink{{"Connect a bucket", "/start/bucket"}}
 		return step
 	}
-	step.Text = "Backups go to " + settings.Location() + ". Only the recovery file opens them."
+	step.Text = "Backups go to " + settings.Location() + ". They cannot be decrypted without the recovery file."
 	step.Links = []pageLink{{"Get the recovery file", "/start/recovery"}}
 	switch failure := settings.GetManifests().UnresolvedFailure(); {
 	case failure != nil:
 		step.Problem = capital(failure.GetError())
 		step.Links = append(step.Links, pageLink{"Correct the key", "/start/bucket"})
 	case !hasFile:
-		step.Text += " This browser has not downloaded it."
+		step.Text += " The file has not been downloaded in this browser."
 	default:
 		step.Done = true
 	}
@@ -109,7 +109,7 @@ func siteStep(projects []*projectpb.Project, apps []*deploymentpb.AppStatus) gui
 	step := guideStep{ID: "site", Title: "First site"}
 	if len(projects) == 0 {
 		step.Text = "Deploy your first project from a Git URL, a Compose file or a template. If you choose WordPress, open " +
-			"it at once: its first visitor chooses the admin's password."
+			"it immediately, because its first visitor chooses the admin's password."
 		step.Links = []pageLink{{"New project", "/new"}, {"Start with WordPress", "/new?from=wordpress"}}
 		return step
 	}
@@ -119,12 +119,12 @@ func siteStep(projects []*projectpb.Project, apps []*deploymentpb.AppStatus) gui
 	})
 	isDown := func(a *deploymentpb.AppStatus) bool { return a.GetDeployment() == nil || !a.GetHealthy() }
 	if len(apps) == 0 || slices.ContainsFunc(apps, isDown) {
-		step.Text = "Project " + ref.GetProject() + " does not run yet, or only in part."
+		step.Text = "Project " + ref.GetProject() + " is not running yet, or only partly."
 		step.Links = []pageLink{{"Go to the project", projectPath(ref)}}
 		return step
 	}
 	step.Done = true
-	step.Text = "Project " + ref.GetProject() + " runs."
+	step.Text = "Project " + ref.GetProject() + " is running."
 	for _, app := range apps {
 		for _, url := range app.GetUrls() {
 			if slices.Contains(app.GetMisdirectedUrls(), url) {
@@ -139,7 +139,7 @@ func siteStep(projects []*projectpb.Project, apps []*deploymentpb.AppStatus) gui
 
 // backupStep counts only a backup that the recovery file would bring back whole.
 func backupStep(status *checkpointpb.StatusResponse) guideStep {
-	step := guideStep{ID: "backup", Title: "First backup", Text: "It starts by itself once there are a bucket and a site."}
+	step := guideStep{ID: "backup", Title: "First backup", Text: "The first backup starts automatically once you have a bucket and a site."}
 	first := slices.IndexFunc(status.GetWorkspaces(), (*checkpointpb.WorkspaceStatus).GetCovered)
 	if status.GetLocation() == "" || first < 0 {
 		return step
@@ -152,11 +152,11 @@ func backupStep(status *checkpointpb.StatusResponse) guideStep {
 		step.Problem = "The backup leaves something out: " + site.GetLeftOut()[0]
 	}
 	if site.GetRestorableTo() == nil {
-		step.Text = "The bucket has no backup of " + appName(ref) + " yet. The cluster makes one by itself."
+		step.Text = "The bucket has no backup of " + appName(ref) + " yet. The cluster makes one automatically."
 		return step
 	}
 	step.Done = step.Problem == ""
-	step.Text = "On a new machine, the recovery file brings back " + appName(ref) + " as it was at " + exact(site.NewestData()) + "."
+	step.Text = "On a new machine, the recovery file restores " + appName(ref) + " as it was at " + exact(site.NewestData()) + "."
 	return step
 }
 

@@ -37,16 +37,16 @@ func bucketDialog(v *view) (*dialog, error) {
 	store := settings.GetStore()
 	d := &dialog{
 		Title: "Connect a bucket", Button: "Try and save", Back: backToGuide(), Progress: "Trying the bucket…",
-		Effects: []string{"Create a private bucket and a key for it, best at another provider than that of your machines. " +
-			"The cluster encrypts all that it saves there."},
+		Effects: []string{"Create a private bucket and a key for it, preferably at a provider that does not host your machines. " +
+			"The cluster encrypts everything that it saves there."},
 		Fields: []dialogField{
 			{Name: "location", Label: "Bucket", Value: settings.Location(), Hint: "Its name, or s3://BUCKET/PATH."},
 			{Name: "endpoint", Label: "Endpoint", Value: store.GetEndpoint(), Hint: "Such as https://s3.example.com. The default is Amazon S3."},
 			{Name: "region", Label: "Region", Value: store.GetRegion(), Hint: "The default is us-east-1."},
-			{Name: "key", Label: "Access key ID", Hint: "The key must list, read, write and delete objects."},
-			{Name: "secret", Label: "Secret access key", Secret: true, Hint: "Only the servers and the recovery file keep it."},
+			{Name: "key", Label: "Access key ID", Hint: "The key must be allowed to list, read, write and delete objects."},
+			{Name: "secret", Label: "Secret access key", Secret: true, Hint: "It is stored only on the servers and in the recovery file."},
 			{Name: "ca", Label: "Certificate authority", Value: store.GetCa(), Multiline: true,
-				Hint: "Leave it empty, unless the store has a certificate from a private authority. The format is PEM."},
+				Hint: "Leave it empty, unless the storage provider has a certificate from a private authority. The format is PEM."},
 		},
 	}
 	values := map[string]string{}
@@ -67,7 +67,7 @@ func setUpBucket(v *view, values map[string]string) (next string, err error) {
 		return "", err
 	}
 	if backup.IsTemporaryKey(values["key"]) {
-		return "", errs.New(errs.Invalid, "this key is temporary: give a lasting one")
+		return "", errs.New(errs.Invalid, "this key is temporary: enter a permanent key")
 	}
 	identity, err := bucket.NewIdentity()
 	if err != nil {

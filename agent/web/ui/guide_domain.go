@@ -60,7 +60,7 @@ func changeURLSettings(v *view, change *hostnamepb.Settings) error {
 func domainStep(v *view, settings *hostnamepb.Settings) (guideStep, error) {
 	step := guideStep{ID: "domain", Title: "Domain"}
 	if !settings.HasDomain() {
-		step.Text = "Each site gets a name below a domain of yours, such as blog.apps.example.com."
+		step.Text = "Each site gets a subdomain of your domain, such as blog.apps.example.com."
 		step.Links = []pageLink{{"Set the domain", "/start/domain"}}
 		return step, nil
 	}
@@ -72,14 +72,14 @@ func domainStep(v *view, settings *hostnamepb.Settings) (guideStep, error) {
 	case len(records) == 0:
 		step.Problem = `No server has an address for visitors: see "waypoint operator url check".`
 	case records[0].State == check.Unknown:
-		step.Text = "The cluster needs these records. DNS has not said whether they exist, so this page asks again."
+		step.Text = "The cluster needs these records. The DNS lookup gave no result, so this page keeps checking."
 		step.Records = records
 	case slices.ContainsFunc(records, func(r check.Record) bool { return r.State != check.OK }):
 		step.Text = "Create these records at your DNS provider. This page looks for them every few seconds."
 		step.Records = records
 	default:
 		step.Done = true
-		step.Text = "DNS leads the names below " + settings.GetDomain() + " to this cluster."
+		step.Text = "The subdomains of " + settings.GetDomain() + " point to this cluster."
 	}
 	return step, nil
 }
@@ -94,12 +94,12 @@ func domainDialog(v *view) (*dialog, error) {
 		Title: "Set the domain", Button: "Save the domain", Back: backToGuide(), Subject: settings.GetDomain(),
 		Fields: []dialogField{{
 			Name: "domain", Label: "Domain", Value: domain,
-			Hint: "Such as apps.example.com. The cluster takes all names below it. Sites can have other domains too.",
+			Hint: "Such as apps.example.com. The cluster uses all of its subdomains. Sites can have other domains too.",
 		}},
 	}
 	if settings.HasDomain() {
-		d.warn("All names below " + settings.GetDomain() + " stop working at once. Sites that have stored their address, as " +
-			"WordPress does, must be told the new one.")
+		d.warn("All subdomains of " + settings.GetDomain() + " stop working immediately. If a site stores its own address, as " +
+			"WordPress does, you must change the address there too.")
 	}
 	passkeys, err := prepare.PasskeyWarning(v.ctx, v.conn, &hostnamepb.Settings{Off: new(true)})
 	if err != nil {
@@ -108,7 +108,7 @@ func domainDialog(v *view) (*dialog, error) {
 	d.warn(passkeys)
 	d.run = func() (string, error) {
 		if !strings.Contains(domain, ".") {
-			return "", errs.New(errs.Invalid, "give a domain like apps.example.com")
+			return "", errs.New(errs.Invalid, "enter a domain like apps.example.com")
 		}
 		if v.User.GetUiUrl() == "https://"+v.Host {
 			return "", errs.New(errs.Conflict, "this page would lose its own address: change the domain in the UI at "+

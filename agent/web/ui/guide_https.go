@@ -39,7 +39,7 @@ func httpsStep(settings *hostnamepb.Settings, certificates []*hostnamepb.Certifi
 	failed := slices.IndexFunc(certificates, func(c *hostnamepb.Certificate) bool { return c.GetFailures() > 0 })
 	switch {
 	case !settings.HasDomain():
-		step.Text = "Certificates need the domain first."
+		step.Text = "Set the domain first."
 	case valid >= 0:
 		step.Done = true
 		step.Text = "The certificate for " + certificates[valid].GetName() + " is valid until " + exact(certificates[valid].GetNotAfter()) + "."
@@ -68,7 +68,7 @@ func httpsDialog(v *view) (*dialog, error) {
 	directory := cmp.Or(entered(v, "directory", settings.GetAcmeDirectory()), hostnamepb.LetsEncrypt)
 	d := &dialog{
 		Title: "Turn on HTTPS", Button: "Agree and order", Back: backToGuide(),
-		Effects: []string{"The cluster orders certificates from this authority, to whose terms of service you agree. " +
+		Effects: []string{"The cluster orders certificates from this certificate authority, and you agree to its terms of service. " +
 			"The names in certificates become public."},
 		Fields: []dialogField{
 			{Name: "email", Label: "Email address", Value: email, Hint: "It is optional, and only for messages from the authority."},

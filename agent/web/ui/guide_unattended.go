@@ -73,8 +73,8 @@ func patchingDialog(v *view) (*dialog, error) {
 	d := &dialog{
 		Title: "Install updates every week", Button: "Save", Back: backToGuide(),
 		Effects: []string{
-			"One machine after the other installs its system's updates, and reboots if they need that.",
-			"With fewer than three machines, your sites are down for a few minutes in each week that brings updates.",
+			"The machines install system updates one at a time, and reboot if an update requires it.",
+			"With fewer than three machines, your sites are down for a few minutes in each week that has updates.",
 		},
 		Fields: []dialogField{
 			{Name: "window", Label: "Day, time and zone", Value: window, Hint: `For example "sun 03:00 Europe/Berlin", or "off".`},

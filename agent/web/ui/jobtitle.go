@@ -62,7 +62,7 @@ func jobVerb(spec *jobpb.Spec) string {
 	verbs := map[jobpb.Operation]string{
 		jobpb.Operation_OPERATION_UP:                "Build and deploy",
 		jobpb.Operation_OPERATION_INIT:              "Check",
-		jobpb.Operation_OPERATION_CATALOG:           "Read the repository of templates",
+		jobpb.Operation_OPERATION_CATALOG:           "Read the template repository",
 		jobpb.Operation_OPERATION_RESTORE:           "Restart lost instances of",
 		jobpb.Operation_OPERATION_REVERT:            "Revert the update of",
 		jobpb.Operation_OPERATION_OUTDATED:          "Look for newer images of",

@@ -35,9 +35,9 @@ func logState(problem string, lost uint64) state {
 	text := amount.Count(lost, "line") + " lost"
 	switch {
 	case problem != "":
-		return failure("Fails, " + text + ": " + firstLine(problem))
+		return failure("Failing, " + text + ": " + firstLine(problem))
 	case lost > 0:
 		return warning(text)
 	}
-	return usual("Works")
+	return usual("Working")
 }

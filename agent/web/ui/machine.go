@@ -83,7 +83,7 @@ func serviceState(s *machinepb.Status) state {
 	case prepare.IsRebooting(s.GetMachine()) && phase == machinepb.Drain_PHASE_DRAINED:
 		return busy("Rebooting")
 	case !s.GetUp():
-		return failure("Off")
+		return failure("Down")
 	case phase == machinepb.Drain_PHASE_DRAINING:
 		return busy("Draining")
 	case phase == machinepb.Drain_PHASE_DRAINED:

@@ -12,7 +12,7 @@ func drainDialog(v *view) (*dialog, error) {
 		return nil, err
 	}
 	return p.dialog(v, "Drain", machinepb.Drain_REASON_MANUAL,
-		"The machine then stays drained, also after a reboot, until you resume it.")
+		"The machine then stays drained, even after a reboot, until you resume it.")
 }
 
 func rebootDialog(v *view) (*dialog, error) {
@@ -39,7 +39,7 @@ func (p *machinePage) dialog(v *view, verb string, reason machinepb.Drain_Reason
 		Back:    pageLink{p.Name, p.Path},
 		Subject: p.GetMachine().GetFacts().GetBootId(),
 		Effects: []string{
-			"Apps, primaries of databases and volumes with copies move to the other machines.", afterward,
+			"Apps, database primaries and replicated volumes move to the other machines.", afterward,
 		},
 	}
 	for _, finding := range p.Findings {
@@ -52,7 +52,7 @@ func (p *machinePage) dialog(v *view, verb string, reason machinepb.Drain_Reason
 	if interrupts {
 		d.Fields = []dialogField{{
 			Name: "force", Label: "Accept the interruption", Checkbox: true, Value: v.PostFormValue("force"),
-			Hint: "The cluster then waits at most 2 minutes for what should take over.",
+			Hint: "The cluster then waits at most 2 minutes for other machines to take over.",
 		}}
 	}
 	if interrupts || reason == machinepb.Drain_REASON_REBOOT {

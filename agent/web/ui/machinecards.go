@@ -186,6 +186,9 @@ func newWorkloadRow(w *machinepb.Workload, isUp bool) workloadRow {
 	if w.GetKind() == "app" {
 		row.Role = amount.Count(w.GetInstances(), "instance")
 	}
+	if w.GetRole() == "writer" {
+		row.Role = "primary"
+	}
 	return row
 }
 
@@ -210,7 +213,7 @@ func outcomeState(w *machinepb.Workload) state {
 	case machinepb.Workload_OUTCOME_STOPS:
 		return failure("stops")
 	case machinepb.Workload_OUTCOME_CONTINUES:
-		return inactive("goes on elsewhere")
+		return inactive("continues elsewhere")
 	case machinepb.Workload_OUTCOME_MOVES:
 		word := "moves"
 		if to := w.GetMovesTo(); len(to) == 1 || len(to) == 2 {

@@ -141,7 +141,7 @@ func checkNewName(v *view, name string) error {
 	_, err := projectNamed(v, name)
 	switch {
 	case err == nil:
-		return errs.New(errs.AlreadyExists, "project %q exists already: choose another name", name)
+		return errs.New(errs.AlreadyExists, "project %q already exists: choose another name", name)
 	case errs.Is(err, errs.NotFound):
 		return nil
 	}

@@ -60,7 +60,7 @@ func newOverview(f *overviewFacts, isStale bool) *overview {
 		Attention: &attention{Causes: f.machines.GetCauses(), problems: f.status.GetProblems()},
 	}
 	if f.oneMachine {
-		page.Check = usual("The cluster is on one machine, and stops if that goes off.")
+		page.Check = usual("The cluster is on one machine, and stops if that machine fails.")
 		f.machines.Check = nil
 	}
 	page.Machines = machineCards(f.machines, f.volumes, page.Attention)
@@ -88,7 +88,7 @@ func (o *overview) headline(isStale, problemsKnown bool) state {
 	case isMarked:
 		return warning("Something needs attention")
 	case o.Check.needsAttention():
-		return warning("Everything runs, as long as no machine goes off")
+		return warning("Everything is running, as long as no machine fails")
 	case !problemsKnown:
 		return inactive("Upgrade the servers to see all problems here")
 	}

@@ -137,17 +137,17 @@ func TestTheStartPageSaysWhatWouldMove(t *testing.T) {
 	f := startFleet(t)
 	f.run("shop", "a", "b")
 	b := f.open(f.User)
-	b.has(b.startPage(), true, "Everything is all right Any one machine can go off.",
+	b.has(b.startPage(), true, "Everything is all right Any one machine can fail safely.",
 		"a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
-		"If a goes off: nothing stops, 1 would move", "No apps or data are here. If c goes off: nothing stops")
+		"If a fails: nothing stops, 1 would move", "No apps or data are here. If c fails: nothing stops")
 	f.run("blog", "c")
-	b.has(b.startPage(), true, "Everything is all right", "If c goes off: a pause of about 45s")
+	b.has(b.startPage(), true, "Everything is all right", "If c fails: a pause of about 45s")
 	b.has(b.startPage(), false, "▲")
 	local := proto.CloneOf(f.store.Read().DefaultDeployment(&apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
 	local.Plugin, local.Host = "local", "c"
 	writeRow(f, local)
-	b.has(b.startPage(), true, "▲ Everything runs, as long as no machine goes off",
-		"▲ Not every machine can go off", "If c goes off: ▲ something stops")
+	b.has(b.startPage(), true, "▲ Everything is running, as long as no machine fails",
+		"▲ Not every machine can fail safely", "If c fails: ▲ something stops")
 }
 
 func TestTheStartPageShowsACauseInsteadOfItsSymptoms(t *testing.T) {
@@ -156,8 +156,8 @@ func TestTheStartPageShowsACauseInsteadOfItsSymptoms(t *testing.T) {
 	f.setRunner("c", runnerpb.State_STATE_DETACHED)
 	f.run("shop", "a", "b", "c")
 	b := f.open(f.User)
-	b.has(b.startPage(), true, "Everything runs, without machine c", "Machine c ", "app shop/web", "c ✕ Off")
-	b.has(b.startPage(), false, "Needs attention", "If c goes off")
+	b.has(b.startPage(), true, "Everything is running without machine c", "Machine c ", "app shop/web", "c ✕ Down")
+	b.has(b.startPage(), false, "Needs attention", "If c fails")
 	f.run("wiki")
 	b.has(b.startPage(), true, "2 things need attention", "Needs attention ✕ wiki/web")
 	f.run("blog", "c")
@@ -209,7 +209,7 @@ func TestTheStartPageWaitsForServersInPlainWords(t *testing.T) {
 	}).get("/")
 	page, err := io.ReadAll(answer.Body)
 	must.NoError(t, err)
-	if !strings.Contains(string(page), "No server answers yet") || strings.Contains(string(page), "transport") {
+	if !strings.Contains(string(page), "No server responds yet") || strings.Contains(string(page), "transport") {
 		t.Errorf("the page is:\n%s", page)
 	}
 	equal(t, answer.Header.Get("Refresh"), "5")

@@ -151,7 +151,7 @@ func TestAConflictKeepsWhatWasEntered(t *testing.T) {
 	form := url.Values{"name": {"LIMIT"}, "for": {"app"}, "value": {"1"}, "version": {"0"}}
 	b.post(path, form, http.StatusSeeOther)
 	form.Set("value", "mine")
-	b.has(b.post(path, form, http.StatusConflict), true, "LIMIT exists already for shop/web", "mine</textarea>", `name="version" value="1"`)
+	b.has(b.post(path, form, http.StatusConflict), true, "LIMIT already exists for shop/web", "mine</textarea>", `name="version" value="1"`)
 
 	form.Set("exists", "1")
 	form.Set("version", "1")

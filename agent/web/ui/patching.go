@@ -50,13 +50,13 @@ func patchDialog(v *view) (*dialog, error) {
 	}
 	force := v.PostFormValue("force")
 	d := &dialog{
-		Title: "Install the system's updates", Button: "Install now", Back: backToCluster(),
+		Title: "Install system updates", Button: "Install now", Back: backToCluster(),
 		Subject: strings.Join(names, " "),
-		Effects: []string{"One after the other, each of these machines is drained, installs its updates, reboots and " +
+		Effects: []string{"One at a time, each of these machines is drained, installs its updates, reboots and " +
 			"is tested: " + strings.Join(names, ", ") + ". A machine that needs neither updates nor a reboot is skipped."},
 		Fields: []dialogField{{
 			Name: "force", Label: "Accept the interruption", Checkbox: true, Value: force,
-			Hint: "Without this, the cluster refuses to patch a machine whose work the others cannot carry.",
+			Hint: "Without this, the cluster refuses to patch a machine whose work the others cannot take over.",
 		}},
 	}
 	if len(names) == 1 {
@@ -76,15 +76,15 @@ func cancelPatchDialog(v *view) (*dialog, error) {
 		return nil, err
 	}
 	d := &dialog{
-		Title: "Dismiss the failure of patching", Button: "Dismiss", Back: backToCluster(),
-		Effects: []string{"The cluster forgets why the last round has stopped, and the patch window starts rounds " +
+		Title: "Dismiss the patching failure", Button: "Dismiss", Back: backToCluster(),
+		Effects: []string{"The cluster clears the error of the last round of patching, and patches in the patch window " +
 			"again. A drained machine stays drained until you resume it."},
 	}
 	if cluster.GetPatchRound().Runs() {
 		d.Title = "Stop patching"
 		d.Button = "Stop"
 		d.Subject = cluster.GetPatchRound().GetId()
-		d.Effects = []string{"The machine that is being patched finishes, and no further machine begins."}
+		d.Effects = []string{"The machine that is being patched finishes, and no other machine is patched."}
 	}
 	d.run = func() (string, error) {
 		_, err := machinepb.NewMachineServiceClient(v.changes()).Patch(v.ctx, &machinepb.PatchRequest{Cancel: true})

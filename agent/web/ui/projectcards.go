@@ -100,7 +100,7 @@ func volumeState(v *volumepb.Volume) state {
 	if copies := v.GetCopies(); copies != nil {
 		where = "on " + copies.DescribeWriter()
 		if current := copies.GetConfirmers(); len(current) > 0 {
-			where += ", copied to " + strings.Join(current, ", ")
+			where += ", replicated to " + strings.Join(current, ", ")
 		}
 	}
 	if v.GetProblem() != "" {

@@ -88,13 +88,13 @@ func chooseRestoreDialog(v *view) (*dialog, error) {
 	query := v.URL.Query()
 	d := newRestoreDialog(v)
 	d.Button = "Continue"
-	d.Effects = []string{"Nothing changes yet. The next page says what would happen, and asks you."}
+	d.Effects = []string{"Nothing changes yet. The next page shows what would happen, and asks you to confirm."}
 	if query.Get("id") == "" {
 		d.Fields = append(d.Fields, restoreTimeField(v))
 	}
 	d.Fields = append(d.Fields, dialogField{
 		Name: "as", Label: "Name of a copy", Value: strings.TrimSpace(v.FormValue("as")),
-		Hint: "With a name, the data goes into a new workspace, database, volume or file, and nothing is replaced.",
+		Hint: "If you enter a name, the data is restored into a new workspace, database, volume or file, and nothing is replaced.",
 	})
 	if query.Has("options") {
 		d.Fields = append(d.Fields, restoreOptions(v)...)
@@ -123,21 +123,21 @@ func restoreOptions(v *view) []dialogField {
 	query := v.URL.Query()
 	query.Del("force")
 	plan, _ := planRestore(v, query) // The error appears when the form is sent, if the options do not cure it.
-	advice := cmp.Or(plan.GetForceAdvice(), "It helps if the present state cannot be saved, or a restored app does not start.")
+	advice := cmp.Or(plan.GetForceAdvice(), "Use this if the current state cannot be saved, or a restored app does not start.")
 	options := []dialogField{option("force", "Force the restore", advice)}
 	if _, file, _ := strings.Cut(query.Get("target"), ":"); file != "" {
-		return append(options, option("delete", "Delete newer files", "It deletes the files at that path that the backup lacks."))
+		return append(options, option("delete", "Delete newer files", "Deletes the files at that path that are not in the backup."))
 	}
 	if query.Get("target") != "" {
 		return options
 	}
 	if query.Get("as") != "" {
-		options = append(options, option("online", "Let the copy reach the outside", "Its apps may then repeat payments and mail."))
+		options = append(options, option("online", "Give the copy internet access", "Its apps may then repeat payments and send emails again."))
 	}
 	return append(options,
-		option("newest", "Give databases all saved changes", "Rows may then lack their files."),
+		option("newest", "Give databases all saved changes", "Database rows may then refer to files that are missing."),
 		option("start-empty", "Start without missing data", "Apps start without the data that has no backup."),
-		option("allow-missing-apps", "Allow missing apps", "The restore goes on although the backup cannot start all of its apps."),
+		option("allow-missing-apps", "Allow missing apps", "The restore continues even if the backup cannot start all of its apps."),
 	)
 }
 

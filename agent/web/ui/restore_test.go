@@ -92,7 +92,7 @@ func TestAProjectShowsItsNewestBackupsAndLeadsToAll(t *testing.T) {
 	b.has(b.get(dataVolume, http.StatusOK), false, "web/v2", "napshot")
 
 	entry := shopBackups + "/" + oldest.GetId()
-	b.has(b.get(entry, http.StatusOK), true, "cannot bring back the whole site", "Restore volume data", "files?backup="+oldest.GetId())
+	b.has(b.get(entry, http.StatusOK), true, "cannot restore the whole site", "Restore volume data", "files?backup="+oldest.GetId())
 	viewer := n.open(n.UserWith(authpb.Role_ROLE_VIEWER))
 	viewer.has(viewer.get(entry, http.StatusOK)+viewer.get(shopBackups, http.StatusOK), false, "/restore", "Back up now")
 	b.get(shopBackups+"/"+ids.New(), http.StatusNotFound)

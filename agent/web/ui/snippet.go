@@ -50,7 +50,7 @@ func loadSnippet(v *view) (any, error) {
 		}
 	}
 	if p.FileName == "" {
-		return nil, errs.New(errs.NotFound, "the cluster keeps no %s or Compose file of this project", projectFile)
+		return nil, errs.New(errs.NotFound, "the cluster stores no %s or Compose file for this project", projectFile)
 	}
 	if p.file, err = snippet.Open(p.texts[p.FileName], p.FileName != projectFile); err != nil {
 		return nil, err

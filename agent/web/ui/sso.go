@@ -84,7 +84,7 @@ func startedBy(r *http.Request) (login started, ok bool) {
 func (l logins) callback(w http.ResponseWriter, r *http.Request) {
 	login, ok := startedBy(r)
 	if !ok {
-		err := errs.New(errs.Invalid, "this login is over, or was not started in this browser: log in again")
+		err := errs.New(errs.Invalid, "this login is no longer valid, or was not started in this browser: log in again")
 		l.failed(w, r, loginPage{Next: "/"}, err)
 		return
 	}

@@ -85,7 +85,7 @@ func (p *storagePage) addMachines(v *view) error {
 		s := prepare.StatusOfMachine(answer.GetMachines(), place.Machine)
 		p.Places[i].HasPage = s != nil
 		if s.GetRegistered() && !s.GetUp() {
-			p.Places[i].State = failure("The machine is off")
+			p.Places[i].State = failure("The machine is down")
 			p.Places[i].Problem = ""
 		}
 	}

@@ -124,7 +124,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Connection", "close")
 	if err := new(http.CrossOriginProtection).Check(r); err != nil || isEmbedded(r) {
 		s.fail(w, r, nil, errs.New(errs.PermissionDenied,
-			"another site has sent this request: open the page here and try again"))
+			"another site sent this request: open the page here and try again"))
 		return
 	}
 	http.MaxBytesHandler(s.routes, maxBody).ServeHTTP(w, r)
@@ -179,8 +179,8 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, v *view, err error
 	if r.URL.Path == "/" && status(err) == http.StatusServiceUnavailable {
 		s.cfg.Logger.Debug("no server answers for the start page", "error", err)
 		w.Header().Set("Refresh", "5")
-		err = errs.New(errs.Unavailable, "No server answers yet, which is usual while a machine starts. "+
-			`This page tries again by itself. If that lasts, "waypoint status" tells why.`)
+		err = errs.New(errs.Unavailable, "No server responds yet, which is normal while a machine starts. "+
+			`This page retries automatically. If the problem persists, "waypoint status" shows why.`)
 	}
 	w.WriteHeader(status(err))
 	s.render(w, "error", v, struct{ Status, Message string }{http.StatusText(status(err)), message(err)})

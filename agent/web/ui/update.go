@@ -39,8 +39,8 @@ func rehearseDialog(v *view) (*dialog, error) {
 	d.Button = "Rehearse"
 	d.Effects = []string{
 		images.describeNewer(),
-		"The newer builds run in an offline copy of the site, with their migrations. Its pages, files and rows are " +
-			"compared with those before, and the copy is removed. The site itself does not change.",
+		"The newer builds run in an offline copy of the site, with their migrations. The copy's pages, files and rows are " +
+			"compared before and after the update, and then the copy is removed. The site itself does not change.",
 	}
 	d.run = func() (string, error) { return submitUpdate(v, images, jobpb.NewRehearsal) }
 	return d, nil
@@ -54,12 +54,12 @@ func updateDialog(v *view) (*dialog, error) {
 	d.Button = "Update"
 	d.Effects = []string{
 		images.describeNewer(),
-		"Visitors wait while the new versions start. If anything fails, all versions, files and rows are as before. " +
-			"Database blocks then get their newest builds, which is not reverted.",
+		"Requests are paused while the new versions start. If anything fails, all versions, files and rows are rolled back. " +
+			"Afterward, managed databases get their newest builds. That step is not rolled back.",
 	}
 	d.Fields = []dialogField{{
 		Name: "unrehearsed", Label: "Skip the rehearsal", Checkbox: true, Value: v.PostFormValue("unrehearsed"),
-		Hint: "Otherwise the update is first tried on a copy, if there is room. Only that finds deleted data.",
+		Hint: "Otherwise the update is first tried on a copy, if there is enough disk space. Only a rehearsal detects that an update deletes data.",
 	}}
 	d.run = func() (string, error) {
 		return submitUpdate(v, images, func(spec *jobpb.Spec) *jobpb.Spec {
@@ -100,7 +100,7 @@ func (l *imageList) describeNewer() string {
 			newer = append(newer, "a newer build for "+image.GetName())
 		}
 	}
-	return "The registries are asked again first. The last check has found " + cmp.Or(strings.Join(newer, ", "), "nothing to update") + "."
+	return "The registries are checked again first. The last check found " + cmp.Or(strings.Join(newer, ", "), "nothing to update") + "."
 }
 
 func weeklyDialog(v *view) (*dialog, error) {
@@ -130,7 +130,7 @@ func weeklyDialog(v *view) (*dialog, error) {
 	d.Fields = []dialogField{
 		{Name: "start", Label: "Time", Value: values["start"], Hint: `Such as "sun 03:00 Europe/Berlin", or "off".`},
 		{
-			Name: "follow", Label: "Versions", Value: values["follow"], Hint: "An update never takes another major version.",
+			Name: "follow", Label: "Versions", Value: values["follow"], Hint: "An update never installs another major version.",
 			Options: []dialogOption{
 				{outdatedpb.FollowNone, "Only new builds of the same tags"},
 				{outdatedpb.FollowPatch, "Also patches, such as 1.2.4 after 1.2.3"},

@@ -23,7 +23,7 @@ func (e visitorError) Unwrap() error { return e.error }
 func (s *Server) visit(v *view, w http.ResponseWriter) error {
 	host := v.FormValue("host")
 	if host == "" {
-		return errs.New(errs.Invalid, "this link names no app: open the app's own address")
+		return errs.New(errs.Invalid, "this link does not specify an app: open the app's own address")
 	}
 	answer, err := hostnamepb.NewHostnameServiceClient(v.conn).GetURL(v.ctx, &hostnamepb.GetURLRequest{Host: host})
 	if err != nil {

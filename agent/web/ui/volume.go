@@ -83,11 +83,11 @@ func loadVolume(v *view) (any, error) {
 }
 
 func (p *storagePage) addPlainVolume(volume *deploymentpb.Volume) {
-	p.Summary = "Volume without copies"
+	p.Summary = "Volume without replication"
 	p.State = usual("on " + volume.GetHost())
 	p.SizeNote = "in the newest backup"
 	place := storagePlace{
-		Machine: volume.GetHost(), Role: "writer", Writes: true,
+		Machine: volume.GetHost(), Role: "primary", Writes: true,
 		State: usual("Only this machine has the files"), Detail: volume.GetSource(),
 	}
 	if volume.Missing() {
@@ -98,7 +98,7 @@ func (p *storagePage) addPlainVolume(volume *deploymentpb.Volume) {
 
 func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 	p.Summary = "Volume on " + amount.Count(len(copies.GetHolders()), "machine")
-	p.State = usual("written on " + copies.GetWriter())
+	p.State = usual("primary on " + copies.GetWriter())
 	if copies.GetPhase() != copiespb.Volume_PHASE_ACTIVE {
 		p.State = busy(prepare.DescribeHandover(copies))
 	}
@@ -110,7 +110,7 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 		p.addPast(backupEvent{
 			At:     e.GetEvictedAt(),
 			State:  inactive("Deleted the backup of " + exact(e.GetSnapshot().GetCreatedAt())),
-			Detail: "The store on " + e.GetMachine() + " was filling up.",
+			Detail: "The volume storage on " + e.GetMachine() + " was filling up.",
 		})
 	}
 }
@@ -118,19 +118,19 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time) storagePlace {
 	place := storagePlace{Machine: holder.GetMachine(), Role: "copy", Problem: holder.GetHolding().GetProblem()}
 	if place.Machine == copies.GetWriter() {
-		place.Role = "writer"
+		place.Role = "primary"
 		place.Writes = true
 	}
 	lag := copies.Lag(place.Machine)
 	switch {
 	case holder.GetHolding().GetHung():
-		place.State = failure("The store hangs")
+		place.State = failure("The volume storage hangs")
 	case holder.GetHolding().GetBroken():
 		place.State = failure("Cannot write")
 	case copies.Damage(place.Machine) != nil:
 		place.State = warning("Damaged")
 	case copies.GetPhase() != copiespb.Volume_PHASE_ACTIVE:
-		place.State = busy("Changing over")
+		place.State = busy("Switching machines")
 	case place.Writes:
 		place.State = usual("The apps write here")
 	case holder.GetLeaving():

@@ -61,13 +61,13 @@ func chooseBackupDialog(v *view) (*dialog, error) {
 	}
 	d := volumeDialog(v, "Restore")
 	d.Button = "Continue"
-	d.Effects = []string{"The volume gets the files of its last backup until a time. The next page asks you to confirm."}
+	d.Effects = []string{"The volume is restored from the last backup up to the time that you enter. The next page asks you to confirm."}
 	at := restoreTimeField(v)
 	d.Fields = []dialogField{at}
 	host := dialogField{
 		Name: "host", Label: "Machine", Value: v.FormValue("host"),
-		Hint:    "Choose another machine if the volume's own is lost.",
-		Options: []dialogOption{{"", volume.GetVolume().Agent() + " (where it is)"}},
+		Hint:    "Choose another machine if the volume's machine is lost.",
+		Options: []dialogOption{{"", volume.GetVolume().Agent() + " (current machine)"}},
 	}
 	for _, name := range hosts.Agents {
 		if name != volume.GetVolume().Agent() && !prepare.HasWriter(volume) {
@@ -139,7 +139,7 @@ func moveVolumeDialog(v *view) (*dialog, error) {
 	to := dialogField{
 		Name: "to", Label: "Machine", Value: v.FormValue("to"),
 		Options: []dialogOption{{"", "Let the cluster choose"}},
-		Hint:    "The workspace's other volumes that machine " + writer + " writes move with it.",
+		Hint:    "The workspace's other volumes whose primary machine is " + writer + " move too.",
 	}
 	for _, s := range machines.GetMachines() {
 		if name := s.GetMachine().GetName(); s.GetRegistered() && s.GetUp() && name != writer {
@@ -152,12 +152,12 @@ func moveVolumeDialog(v *view) (*dialog, error) {
 	d.Subject = fmt.Sprintf("%s %t", copiesSubject(copies), acceptLoss)
 	d.Fields = []dialogField{to}
 	d.Effects = []string{"The apps stop, the last changes are copied, and the apps start on the other machine. " +
-		"Nothing is lost, and requests wait meanwhile."}
+		"Nothing is lost, and requests are paused during the move."}
 	if acceptLoss {
 		d.Name = copies.GetName()
 		d.Button = "Move and accept the loss"
 		d.Effects = []string{"Machine " + writer + " cannot hand the volume over. If a copy is known to have every " +
-			"confirmed write, it takes over by itself. Otherwise you can go on with the newest copy that answers."}
+			"confirmed write, that copy takes over automatically. Otherwise you can continue with the newest reachable copy."}
 		d.Warnings = []string{prepare.DescribeLoss(all, writer, v.now.UTC())}
 	}
 	d.run = func() (string, error) {

@@ -162,10 +162,10 @@ func findFileDialog(v *view) (*dialog, error) {
 		Button: "Continue",
 		Back:   pageLink{appName(ref), partPath("volume", ref)},
 		Effects: []string{"With a bucket, the cluster looks for the last version from before the deletion. " +
-			"Otherwise it takes the newest backup. The next page says which version would come back, and asks you."},
+			"Otherwise it uses the newest backup. The next page shows the version, and asks you to confirm."},
 		Fields: []dialogField{{
 			Name: "file", Label: "Path of the file or directory", Value: file,
-			Hint: "The path begins in the volume, as in /2026/photo.jpg. If you do not know it, browse a backup.",
+			Hint: "The path starts at the volume's root, as in /2026/photo.jpg. If you do not know it, browse a backup.",
 		}},
 		Other: &pageLink{"Browse the backups", projectFormPath(ref, "backups")},
 	}

@@ -34,10 +34,10 @@ const connection = new Connection({
 		if (!session) return;
 		session.ready = false;
 		if (!session.id) {
-			end("The connection was lost while the command was started. " +
+			end("The connection was lost while the command was starting. " +
 				"Check whether it ran before you start it again.");
 		} else if (Date.now() - session.seen > patience) {
-			end("The session was lost with its connection.");
+			end("The connection was lost, which ended the session.");
 		} else {
 			const { id, instance, command, output } = session;
 			connection.send({ open: { session: id, instance, command, size: size(), output } });
@@ -69,7 +69,7 @@ function opened(message) {
 		seen: Date.now(),
 	});
 	connection.send({ size: size() });
-	note.textContent = `Runs in ${message.instance.slice(-6)}. Leaving the page ends it; F6 leaves the terminal.`;
+	note.textContent = `Runs in ${message.instance.slice(-6)}. Leaving the page stops the command. Press F6 to move the focus out of the terminal.`;
 }
 
 // print acknowledges output only once it is shown, so that output comes no faster than the page can show it.

@@ -35,6 +35,6 @@ document.addEventListener("submit", async (event) => {
 		main.replaceChildren(...page.getElementById("main").childNodes);
 		(main.querySelector("[role=alert], [data-focus]") || main).focus();
 	} catch {
-		refuse(form, "No server has answered. What you have entered is still here: try again.");
+		refuse(form, "No server responded. What you entered is still here: try again.");
 	}
 });

@@ -80,7 +80,7 @@ function add(fresh) {
 	const found = linked && fresh.find(reachesLink);
 	if (found) {
 		if (linked.from || found.seq === linked.seq) select(found);
-		else notice = "The line in the address is no longer kept.";
+		else notice = "The log line that this link points to is no longer kept.";
 		linked = null;
 	}
 	if (drawLater) return;

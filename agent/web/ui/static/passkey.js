@@ -32,7 +32,7 @@ function credentialJSON(credential) {
  * @param {HTMLFormElement} form
  */
 async function prove(form) {
-	if (!window.PublicKeyCredential) throw new Error("This browser has no passkeys. Use another browser, or a token.");
+	if (!window.PublicKeyCredential) throw new Error("This browser does not support passkeys. Use another browser, or a token.");
 	const link = form.elements.namedItem("link");
 	const body = new URLSearchParams(link instanceof HTMLInputElement ? { link: link.value } : {});
 	const response = await fetch(form.dataset.challenge ?? "", { method: "POST", body });
@@ -55,7 +55,7 @@ function explain(error) {
 	const texts = {
 		NotAllowedError: "No passkey was used: the prompt was canceled, or it timed out. Try again.",
 		InvalidStateError: "This device has a passkey for your account already. Use another device or a security key.",
-		TypeError: "No server has responded. Try again.",
+		TypeError: "No server responded. Try again.",
 	};
 	return texts[error.name] ?? error.message;
 }
