@@ -35,7 +35,7 @@ type urlBlock struct {
 	Private bool      `hcl:"private,optional"`
 	Range   hcl.Range `hcl:",def_range"`
 
-	// Login makes visitors [log in to the cluster](../guides/sites.md#put-a-login-before-an-app) first. The default is
+	// Login makes visitors [log in to the cluster](../guides/sites.md#put-a-login-in-front-of-an-app) first. The default is
 	// false.
 	Login *bool `hcl:"login,optional"`
 	// LoginExcept lists paths that need no login, such as `"/api/hooks"`, each with all paths below it. By default,

@@ -61,7 +61,7 @@ func (k *checker) checkCopies(volume inventory.Volume) {
 
 // checkStores notes the machines that cannot keep copies, or soon no more.
 func (k *checker) checkStores() {
-	const remedy = `see "The store of volumes" in "waypoint help machines"`
+	const remedy = `see "Volume storage" in "waypoint help machines"`
 	for _, m := range k.Machines {
 		if problem := k.StoreProblem(m); problem != "" {
 			k.addGeneral(note(Store, nil, m.Name+": "+problem, remedy))

@@ -62,7 +62,7 @@ type Body struct {
 	// By default, there are no limits.
 	Resources map[string]string `hcl:"resources,optional"`
 	// MemoryReservation is a size such as `"512MB"` that is set aside for each instance when the cluster
-	// [chooses machines for volumes](../operations/machines.md#when-an-app-takes-too-much). By default, only the
+	// [chooses machines for volumes](../operations/machines.md#when-an-app-uses-too-many-resources). By default, only the
 	// measured use counts.
 	MemoryReservation string `hcl:"memory_reservation,optional" json:",omitempty"`
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
