@@ -14,16 +14,19 @@ import (
 func backupForgetCommand() *cli.Command {
 	f := cli.NewFlags()
 	var gone bool
-	f.Bool(&gone, "gone", "forget what the bucket has lost of the backups of all projects; their other parts stay")
+	f.Bool(&gone, "gone",
+		"forget the parts of backups that are missing from the bucket, in all projects; the other parts are kept")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Give up backups in the bucket",
+		Synopsis: "Stop keeping backups in the bucket",
 		Args:     "[ID...]",
-		Help: `Old backups thin out by themselves, except for those of a destroyed workspace or an earlier cluster or key,
-and the last one with each app, volume and database. "waypoint backup list" shows their IDs.
+		Help: `Old backups expire automatically, with two exceptions: the backups of a destroyed workspace, an earlier
+cluster or an earlier key, and the last backup that contains each app, volume and database. Use this command for
+those. "waypoint backup list" shows their IDs.
 
-The command names the folders of the bucket that only these backups needed. Delete them with the tools of your store.`,
+The command lists the folders in the bucket that only the forgotten backups needed. Delete these folders with your
+storage provider's tools.`,
 		Examples: `waypoint backup forget 01JN3Q8Z5T2W7C9XKD4M6RBVEA
 			waypoint backup forget -gone`,
 		Flags: f,

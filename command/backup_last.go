@@ -28,7 +28,7 @@ type lastBackup struct {
 // lastBackupFlag adds -no-backup. The backup runs with the connection and the logging of opts.
 func lastBackupFlag(f *cli.Flags, opts *jobFlags) *lastBackup {
 	l := &lastBackup{opts: opts}
-	f.Bool(&l.skipped, "no-backup", "make no last backup in the cluster's bucket first")
+	f.Bool(&l.skipped, "no-backup", "do not make a final backup in the cluster's bucket first")
 	return l
 }
 

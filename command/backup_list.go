@@ -27,13 +27,15 @@ func backupListCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List the backups of a workspace",
 		Args:     "[VOLUME:PATH]",
-		Help: `A backup is an earlier state of a site, on the machines or in the bucket. The list begins with the newest one,
-and "waypoint restore" goes back to any of them. The size of a database is known only in the bucket.
+		Help: `A backup is a saved state of a site, stored on the machines or in the bucket. The newest backup is
+listed first, and "waypoint restore" can restore any of them. The size of a database is known only for backups in the
+bucket.
 
-Backups in the bucket outlive their workspace. Only admins see those of a destroyed project.
+Backups in the bucket are kept after their workspace is destroyed. Only admins see the backups of a destroyed project.
 
-Below the list, you see which times the journal covers, its gaps, and when many files were deleted or changed.
-With VOLUME:PATH, the command lists the versions that the journal has of that file or directory instead.`,
+The journal provides point-in-time recovery between backups. Below the list, you see which times it covers, its gaps,
+and when many files were deleted or changed. With VOLUME:PATH, the command instead lists the versions of that file or
+directory in the journal.`,
 		Examples: `waypoint backup list -project=shop
 			waypoint backup list uploads:/2026/photo.jpg`,
 		Flags: f,

@@ -26,13 +26,14 @@ func backupNowCommand() *cli.Command {
 	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.JobLogFlags(f), conn: cli.CallFlags(f)}
 	return &cli.Command{
 		Synopsis: "Back up workspaces now",
-		Help: `The cluster does this by itself, by default every hour, and with a bucket also after each release. Without
--project, the command backs up the project in this directory, or else all projects. Their apps keep running.
+		Help: `The cluster makes backups automatically, by default every hour. If it has a bucket, it also makes one
+after each release. Without -project, this command backs up the project in this directory. Outside a project's
+directory, it backs up all projects. The apps keep running.
 
-The command waits until the bucket can restore the new backups without the cluster. It ends with the output and the exit
-code of "waypoint backup status".
+The command waits until the new backups can be restored from the bucket alone, without the cluster. It then prints the
+output of "waypoint backup status", and exits with the same code.
 
-Without a bucket, the backups stay on the machines. They have the volumes with copies and the PostgreSQL databases.`,
+Without a bucket, backups are stored on the machines, and contain the replicated volumes and the PostgreSQL databases.`,
 		Examples: `waypoint backup now
 			waypoint backup now -project=shop -workspace=staging`,
 		Flags:   f,

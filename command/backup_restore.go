@@ -34,7 +34,7 @@ func backupRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	r := &backupRestore{}
 	var at string
-	atFlag(f, &at, "use the last backup until this `time`")
+	atFlag(f, &at, "use the last backup made up to this `time`")
 	f.String(&r.as, "as", "", complete.PredictNothing, "restore into a new fork with this `name`, and change nothing else")
 	wholeWorkspaceFlags(f, &r.newest, &r.startEmpty, &r.allowMissingApps)
 	r.approval = cli.ApprovalFlag(f)
@@ -44,13 +44,16 @@ func backupRestoreCommand() *cli.Command {
 		Args:     "[ID]",
 		Help: `"waypoint restore" does this too, and changes nothing if it fails.
 
-It brings back the databases, the volumes and the releases of one backup in the bucket: by default the newest that has apps.
-It needs no project file and no registry, and also restores a workspace or a project that was destroyed.
+This command restores the databases, volumes and releases of one backup in the bucket. The default is the newest
+backup that contains apps. You need no project file and no registry, and you can also restore a destroyed workspace or
+project.
 
-If the workspace has apps or data, the command says what it replaces, and asks. The apps serve until all backups are
-read and verified. The present databases are kept under other names, and the present files as backups or volumes.
+If the workspace has apps or data, the command shows what it will replace, and asks for confirmation. The apps keep
+serving until all backups are read and verified. The current databases are kept under other names, and the current
+files are kept as backups or volumes.
 
-No app starts before its data is back. If the command is interrupted, repeat it: it goes on with the same backup.`,
+No app starts before its data is restored. If the command is interrupted, run it again to continue with the same
+backup.`,
 		Examples: `waypoint backup restore -project=shop -at=10:30
 			waypoint backup restore -project=shop -at=24h -as=yesterday`,
 		Flags:   f,

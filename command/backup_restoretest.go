@@ -27,16 +27,17 @@ func backupTestCommand() *cli.Command {
 	opts.remote = true
 	var off, on bool
 	f.Bool(&off, "off", "turn off the weekly test of one workspace, and its alerts")
-	f.Bool(&on, "on", "turn that test on again")
+	f.Bool(&on, "on", "turn the weekly test on again")
 	return &cli.Command{
-		Synopsis: "Test that workspaces come back from their backups",
-		Help: `A test restores the newest backup into a fork, waits until its apps pass their health checks, and removes it.
-These apps have no visitors and reach nothing outside. The cluster tests each workspace by itself every week.
+		Synopsis: "Test that workspaces can be restored from their backups",
+		Help: `A test restores the newest backup into a fork, waits until the fork's apps pass their health checks,
+and removes the fork. These apps get no visitors and cannot access the network outside the cluster. The cluster tests
+each workspace automatically every week.
 
-Without -project, the command tests the project in this directory, or else all projects. The exit code is 0 only if all
-tests have run and passed.
+Without -project, the command tests the project in this directory. Outside a project's directory, it tests all
+projects. The exit code is 0 only if all tests ran and passed.
 
-With -off or -on, no test runs, and the workspace is "default" unless you name another.`,
+With -off or -on, no test runs. These flags apply to the workspace "default" unless you select another.`,
 		Examples: `waypoint backup test
 			waypoint backup test -project=shop -workspace=staging
 			waypoint backup test -project=shop -off`,

@@ -26,10 +26,10 @@ func backupStatusCommand() *cli.Command {
 	f := cli.NewFlags()
 	list := &listFlags{scope: backupScopeFlags(f), conn: cli.ReadFlags(f)}
 	return &cli.Command{
-		Synopsis: "Show what would come back after the loss of all machines",
-		Help: filterHelp + ` RESTORABLE TO is the age of the oldest part that the cluster's bucket restores from its last
-backup and its journal. PROVEN is that of the last test which has restored the whole workspace. Forks and previews have
-no backups.
+		Synopsis: "Show what can be restored if all machines are lost",
+		Help: filterHelp + ` RESTORABLE TO shows how old the data would be after a restore from the cluster's
+bucket, using the last backup and the journal (point-in-time recovery). If parts of the data differ in age, it shows
+the oldest. PROVEN shows how long ago a test last restored the whole workspace. Forks and previews have no backups.
 
 The exit code is 1 if there is no bucket, if a workspace cannot be restored yet, or if backups need attention.`,
 		Examples: `waypoint backup status

@@ -40,16 +40,17 @@ func backupTrashCommand() *cli.Command {
 	f := cli.NewFlags()
 	filterOf := trashFlags(f)
 	var empty bool
-	f.Bool(&empty, "empty", "delete these objects for good, to free space in the bucket")
+	f.Bool(&empty, "empty", "delete these objects permanently, to free space in the bucket")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show what was deleted or replaced in a project's backups",
 		Args:     "[VOLUME|DATABASE]",
-		Help: `Whatever a database or a job deletes or replaces in the cluster's bucket stays in the bucket's trash for a
-week. Most of it is routine: old backups expire, and each backup of PostgreSQL replaces a few small objects.
+		Help: `When a database or a job deletes or replaces an object in the cluster's bucket, the old object stays in
+the bucket's trash for a week. Most of this is routine: old backups expire, and each PostgreSQL backup replaces a few
+small objects.
 
-"waypoint backup undelete" brings the objects back. Both commands are for admins.`,
+"waypoint backup undelete" restores the objects. Both commands are for admins.`,
 		Examples: `waypoint backup trash -project=shop
 			waypoint backup trash -project=shop -empty uploads`,
 		Flags: f,
@@ -121,15 +122,17 @@ func backupUndeleteCommand() *cli.Command {
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Bring back deleted or replaced objects of backups",
+		Synopsis: "Restore deleted or replaced objects of backups",
 		Args:     "[VOLUME|DATABASE]",
-		Help: `Each object that was deleted or replaced since the time gets its earlier content, and the cluster checks
-the backups again. "waypoint backup trash" shows the times. The sites and their data do not change.
+		Help: `The command restores the earlier content of each object that was deleted or replaced since the -at
+time. The cluster then checks the backups again. "waypoint backup trash" shows the times. Your sites and their data do
+not change.
 
-Objects that were added since then stay, because later backups need them. If a restore still fails, run the command
-again with -remove-added, which gives up those later backups. What the command replaces or removes goes to the trash.
+Objects that were added since then are kept, because later backups need them. If a restore still fails, run the
+command again with -remove-added, which discards those later backups. Everything that the command replaces or removes
+goes to the trash.
 
-Each volume or database whose backups change gets a new repository, so its next backup is a full one.`,
+Each volume or database whose backups change gets a new repository, so its next backup is a full backup.`,
 		Examples: `waypoint backup undelete -project=shop -at="2026-03-01 10:30:15" db
 			waypoint backup undelete -project=shop -at=2h -remove-added`,
 		Flags: f,

@@ -27,15 +27,15 @@ type configScope struct {
 func configScopeFlags(f *cli.Flags) *configScope {
 	c := &configScope{}
 	f.Bool(&c.global, "global", "for all apps of all projects")
-	f.Bool(&c.onlyPreviews, "only-previews", "for all previews, and no other workspace")
+	f.Bool(&c.onlyPreviews, "only-previews", "for all previews, and for no other workspace")
 	c.scope = cli.ScopeFlags(f, "for this `app` only", "for this `workspace` only; default: all workspaces")
 	return c
 }
 
-const scopeHelp = `Scopes, from wide to narrow: -global (all apps of all projects), -project (all apps of one
-project) and -app (one app). The default is the project of this directory, or its app if it has only one.
--workspace limits each scope to one workspace. If a variable is set in several scopes, the narrowest one wins. A
-value set for an app overrides the config block of the project file.`
+const scopeHelp = `A variable has one of three scopes, from wide to narrow: -global (all apps of all projects),
+-project (all apps of one project) and -app (one app). The default is the project in this directory, or its app if it
+has only one. -workspace limits any scope to one workspace. If a variable is set in several scopes, the narrowest one
+wins. A value set for an app overrides the config block of the project file.`
 
 func (c *configScope) resolve(env *cli.Env) (*configpb.Scope, error) {
 	scope, err := c.find(env)
@@ -99,18 +99,20 @@ func configSetCommand() *cli.Command {
 	target := configFileFlags(f)
 	files := envFileFlags(f)
 	var previews bool
-	f.Bool(&previews, "previews", "previews and tokens for some workspaces get the values too")
+	f.Bool(&previews, "previews",
+		"also give the values to previews, and to deployments by tokens that are limited to workspaces")
 	ifVersion := ifVersionFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Set configuration variables",
 		Args:     "[NAME=VALUE...]",
-		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy")
-decides when it takes effect. All variables of one command change together or not at all.
+		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy") decides
+when it takes effect. The variables in one command are set together, or not at all.
 
-NAME=@FILE reads the value from a file and NAME=@- from standard input, without a byte order mark, the line ends
-of Windows and one trailing newline. NAME=@@x sets the text "@x". With -file, the instances write the unmodified
-value to a file instead of setting an environment variable. To undo that, set the variable again without -file.
+NAME=@FILE reads the value from a file, and NAME=@- from standard input. Both remove a byte order mark and one
+trailing newline, and convert Windows line endings. NAME=@@x sets the text "@x". With -file, the instances write the
+unmodified value to a file instead of setting an environment variable. To undo that, set the variable again without
+-file.
 
 ` + configPreviewsHelp + "\n\n" + envFileHelp + "\n\n" + scopeHelp,
 		Examples: `waypoint config set GREETING=hello DEBUG=1
@@ -209,7 +211,7 @@ func configDeleteCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Delete configuration variables",
 		Args:     "NAME...",
-		Help:     scopeHelp + ` Deleting a variable in one scope leaves its values in wider scopes.`,
+		Help:     scopeHelp + ` Deleting a variable in one scope does not delete it in wider scopes.`,
 		Examples: `waypoint config delete GREETING
 			waypoint config delete -global -if-version=1 HTTP_PROXY`,
 		Flags: f,
@@ -309,16 +311,16 @@ func configGetCommand() *cli.Command {
 	scope := configScopeFlags(f)
 	var effective, exact, show bool
 	f.Bool(&effective, "effective", "show the values that instances of -app in -workspace (default: \"default\") get")
-	f.Bool(&exact, "exact", "only variables of exactly this scope, without those of wider and narrower ones")
+	f.Bool(&exact, "exact", "show only the variables of exactly this scope, not those of wider or narrower scopes")
 	f.Bool(&show, "show", "show the values")
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List configuration variables",
 		Args:     "[NAME]",
-		Help: `It lists the variables of all apps and workspaces in the scope, and those that apply to them.
-Values can be passwords, so they are hidden without -show, also with -json. -show prints a value of several
-lines below its row. For a file that does not fit on a line it shows the size, and with NAME or -json the
-content.
+		Help: `The list has the variables of all apps and workspaces in the scope, and the variables that they inherit
+from wider scopes. Values can be passwords, so they are hidden unless you pass -show, even with -json. -show prints a
+multiline value below its row. For a file that does not fit on one line, it prints only the size; add NAME or -json to
+see the content.
 
 ` + scopeHelp,
 		Examples: `waypoint config get

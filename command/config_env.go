@@ -17,10 +17,10 @@ import (
 	"waypoint/internal/amount"
 )
 
-const envFileHelp = `-env-file reads a .env file as Docker Compose does: with quotes, "export", comments and
-values of several lines. $NAME, ${NAME:-default} and a name without a value stand for a variable of this shell,
-or else of an earlier line; single quotes keep a "$". Later files override earlier ones, and arguments all of
-them. Variables that are not in the file stay.`
+const envFileHelp = `-env-file reads a .env file as Docker Compose does, including quotes, "export", comments and
+multiline values. $NAME, ${NAME:-default} and a name without a value are looked up in this shell's environment, and
+then in the earlier lines. In single quotes, "$" is literal. Later files override earlier ones, and arguments override
+all files. Variables that are not in the file do not change.`
 
 // envFiles holds the flags that import .env files.
 type envFiles struct {

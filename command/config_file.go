@@ -25,7 +25,8 @@ type configFile struct {
 func configFileFlags(f *cli.Flags) *configFile {
 	c := &configFile{flags: f}
 	f.String(&c.path, "file", "", complete.PredictAnything,
-		"write the variable to a file with this absolute `path` in each instance instead of its environment")
+		"write the value to a file at this absolute `path` in each instance, instead of setting an "+
+			"environment variable")
 	f.String(&c.mode, "mode", "", complete.PredictSet("0400", "0440", "0444", "0600", "0640", "0644"),
 		"octal `mode` of that file; default: 0600")
 	f.String(&c.owner, "owner", "", complete.PredictAnything,

@@ -29,7 +29,7 @@ func valueScopeFlags(f *cli.Flags, workspaceUsage string) *valueScope {
 	s := &valueScope{scope: cli.WholeProjectFlags(f)}
 	f.String(&s.scope.Workspace, "workspace", "", f.FromCluster(cli.WorkspaceNames), workspaceUsage)
 	f.Alias("w", "workspace")
-	f.Bool(&s.global, "global", "the variables for all projects, instead of the values of one")
+	f.Bool(&s.global, "global", "use the variables that are set for all projects, instead of the values of one project")
 	return s
 }
 
@@ -77,9 +77,9 @@ func configHistoryCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List earlier values of variables and secrets",
 		Args:     "[NAME]",
-		Help: `It lists the overwritten and deleted values of three kinds: "config" for configuration variables,
-"variable" for those of "waypoint project apply -var", and "secret" for generated secrets. Each is kept for a week,
-and for as long as a backup may need it. Only admins can read the values of the kind "variable".`,
+		Help: `The list shows overwritten and deleted values of three kinds: "config" for configuration variables,
+"variable" for values stored with "waypoint project apply -var", and "secret" for generated secrets. Each value is
+kept for a week, and for as long as a backup may need it. Only admins can read values of the kind "variable".`,
 		Examples: `waypoint config history
 			waypoint config history -show DATABASE_URL`,
 		Flags:   f,
@@ -146,15 +146,16 @@ func configRevertCommand() *cli.Command {
 	f := cli.NewFlags()
 	scope := valueScopeFlags(f, cli.DefaultWorkspaceUsage)
 	var at string
-	f.String(&at, "at", "", complete.PredictNothing, "the `time` to return to, such as \"10:30\" or \"2h\"")
+	f.String(&at, "at", "", complete.PredictNothing, "the `time` to revert to, such as \"10:30\" or \"2h\"")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Return variables and secrets to earlier values",
+		Synopsis: "Revert variables and secrets to earlier values",
 		Args:     "[NAME...]",
-		Help: `Without NAME, it reverts all values of the workspace, and those that the project has for all workspaces.
-Variables that were added since then are deleted. A newer generated secret stays, unless you name it. The command lists
-the changes and asks first. The present values become earlier ones, so you can undo it.
+		Help: `Without NAME, the command reverts all values of the workspace, and the values that the project sets for
+all workspaces. Variables that were added after the -at time are deleted. A secret that was generated after that time
+is kept, unless you pass its name. The command lists the changes and asks for confirmation. The current values are
+saved in the history, so you can undo the revert.
 
 Running instances receive configuration variables immediately. Stored variables and generated secrets take effect with
 the next "waypoint up".`,
@@ -254,10 +255,11 @@ func configEraseCommand() *cli.Command {
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Erase earlier values for good",
+		Synopsis: "Erase earlier values permanently",
 		Args:     "[NAME...]",
-		Help: `This needs the role admin. The present values stay. Earlier backups of the cluster's state, and deployed
-versions that were made with a value, still contain it in encrypted form. So also revoke a key that has leaked.`,
+		Help: `This needs the admin role. The current values do not change. An erased value still exists, encrypted,
+in earlier backups of the cluster's state and in the versions that were deployed with it. So if a key has leaked,
+revoke the key as well.`,
 		Examples: `waypoint config erase STRIPE_KEY
 			waypoint config erase -project=shop -workspace=staging -all`,
 		Flags:   f,

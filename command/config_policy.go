@@ -69,12 +69,12 @@ func configPolicyCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change how an app applies configuration changes",
-		Help: `Without flags it shows the policy. -reload, -signal and -max-unavailable change it; what you omit
-stays the same. An app has the same policy in all workspaces.
+		Help: `Without flags, the command shows the policy. -reload, -signal and -max-unavailable change it, and
+settings that you omit stay the same. An app has the same policy in all workspaces.
 
--reload=restart, the default, restarts the app in at most -max-unavailable instances of a deployment at a time.
--reload=signal updates the app's files and sends the app -signal; environment variables change at the app's next
-start. -reload=next-start applies everything at the app's next start.
+-reload=restart, the default, restarts the app, in at most -max-unavailable instances of a deployment at a time.
+-reload=signal updates the app's files and sends the app the signal given by -signal; environment variables change at
+the app's next start. -reload=next-start applies everything at the app's next start.
 
 If the config block of the project file sets any part of the policy, each "waypoint up" replaces the whole
 policy with the one in the file.`,

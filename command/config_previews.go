@@ -12,10 +12,10 @@ import (
 	"waypoint/errs"
 )
 
-const configPreviewsHelp = `Previews get a value only if it is set with -previews; with only names, that marks the
-present values. Setting a variable again without -previews takes the mark away. -only-previews sets a second value,
-such as a test key, which previews get instead. The mark -previews also gives a value to the deployments of
-tokens that are limited to workspaces.`
+const configPreviewsHelp = `Previews get a value only if you mark it with -previews. To mark the current values, pass
+-previews with only the names. Setting a variable again without -previews removes the mark. Marked values also go to
+deployments by tokens that are limited to workspaces. -only-previews sets a second value, such as a test key, which
+previews get instead.`
 
 // describeReach says who gets a variable.
 func describeReach(v *configpb.Variable) string {

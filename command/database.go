@@ -18,7 +18,7 @@ import (
 )
 
 // databaseHelp says which database a command is about.
-const databaseHelp = `NAME may be left out if the project has one database, or its file names one.`
+const databaseHelp = `You can omit NAME if the workspace or the project file has only one database.`
 
 func databaseNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) []string {
 	list, _ := listDatabases(ctx, cc, ref)
@@ -97,9 +97,9 @@ func databaseStatusCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Show the members and backups of databases",
 		Args:     "[NAME]",
-		Help: filterHelp + ` LAG is how much of the primary's log a replica has not received yet.
+		Help: filterHelp + ` LAG is the amount of the primary's log that a replica has not received yet.
 
-The exit code is 0 also if a database needs attention: with -json, look at "healthy" and "backup_alarm".`,
+The exit code is 0 even if a database needs attention. In scripts, use -json and check "healthy" and "backup_alarm".`,
 		Examples: `waypoint database status
 			waypoint database status db -json`,
 		Flags:    f,

@@ -25,14 +25,15 @@ const (
 func databaseBackupCommand() *cli.Command {
 	f := cli.NewFlags()
 	var test bool
-	f.Bool(&test, "test", "make no backup, but restore the newest one beside the database and check it")
+	f.Bool(&test, "test", "instead of making a backup, restore the newest one next to the database and check it")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up a database now, or test its backups",
 		Args:     "[NAME]",
-		Help: `Backups follow a schedule, and each week a restore is tested; PostgreSQL also archives changes
-all the time. This does one now and waits for it. The servers do the work, so it goes on after Ctrl-C.
+		Help: `Backups run on a schedule, and a restore is tested every week. PostgreSQL also archives its changes
+continuously. This command runs a backup or a test now, and waits for it. The servers do the work, so it continues
+after Ctrl-C.
 
 ` + databaseHelp,
 		Examples: `waypoint database backup

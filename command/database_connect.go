@@ -28,19 +28,20 @@ func databaseConnectCommand() *cli.Command {
 	f := cli.NewFlags()
 	var admin bool
 	var port uint
-	f.Bool(&admin, "admin", "connect as the superuser, not as the apps do")
+	f.Bool(&admin, "admin", "connect as the superuser, instead of the user that the apps use")
 	f.Uint(&port, "port", 0,
-		"start no client: forward this local `port` and print its URL, with the password, until Ctrl-C")
+		"instead of starting a client, forward this local `port` until Ctrl-C, and print its URL with the password")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
-		Synopsis: "Open a client on a database, or forward a port to it",
+		Synopsis: "Open a database client, or forward a port to a database",
 		Args:     "[NAME] [-- ARG...]",
-		Help: `It starts this machine's client, psql or redis-cli, and connects it to the primary through the
-cluster. If there is none, the client runs in the primary. The exit code is the client's.
+		Help: `The command starts psql or redis-cli on this computer, and connects it to the database's primary
+through the cluster. If the client is not installed here, it runs in the primary's container. The exit code is the
+client's.
 
-NAME may also be an app that runs PostgreSQL, MySQL or MariaDB, such as a service of a Compose file. The client
-then runs in that app, and logs in with its variables.
+NAME can also be an app that runs PostgreSQL, MySQL or MariaDB, such as a service in a Compose file. The client then
+runs in that app's container, and logs in with the app's variables.
 
 ` + databaseHelp,
 		Examples: `waypoint database connect

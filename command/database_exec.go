@@ -19,8 +19,8 @@ func databaseSwitchoverCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Make a replica the primary of a database",
 		Args:     "[NAME]",
-		Help: `Use it before you switch off the primary's machine. A replica that has all writes takes over
-within seconds. Connections are cut, and new ones wait.
+		Help: `Use this command before you switch off the primary's machine. A replica that has all writes takes over
+within seconds. Open connections are closed, and new connections wait.
 
 ` + databaseHelp,
 		Examples: `waypoint database switchover`,
@@ -64,23 +64,24 @@ func databaseImportCommand() *cli.Command {
 	f := cli.NewFlags()
 	var replace, allowEmpty bool
 	f.Bool(&replace, "replace",
-		"drop what the database has; without it, nothing is dropped, and the database must have no tables or keys")
-	f.Bool(&allowEmpty, "allow-empty", "with -replace: go on although the source has no objects or keys")
+		"drop the database's current data; without this flag, nothing is dropped, and the database must have "+
+			"no tables or keys")
+	f.Bool(&allowEmpty, "allow-empty", "with -replace: continue even if the source has no objects or keys")
 	scope := cli.ProjectScopeFlags(f)
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Copy another database or a dump into a database",
 		Args:     "[NAME] [URL]",
-		Help: `With a URL, the primary reads the other database, which must not have a newer major version.
-@FILE reads the URL from a file. Without one, standard input is a dump of pg_dump: plain SQL, -Fc or -Ft, also
-compressed with gzip.
+		Help: `With a URL, the primary copies the data directly from the source database, which must not have a newer
+major version. @FILE reads the URL from a file. Without a URL, the command reads a pg_dump file from standard input:
+plain SQL, -Fc or -Ft, optionally compressed with gzip.
 
-It is one transaction: after an error, nothing has changed. All that is imported belongs to the apps' role.
-Settings such as search_path come along, except from plain SQL without --create; those that are left out are
-named.
+The import is one transaction, so an error changes nothing. The apps' role owns everything that is imported. Settings
+such as search_path are imported too, except from plain SQL that was dumped without --create. The command lists the
+settings that it skips.
 
-For Redis, the URL is redis:// or rediss://, and a dump is an RDB file. It is checked first, and then copied key
-by key.
+For Redis, the URL starts with redis:// or rediss://, and a dump is an RDB file. The dump is checked first, and then
+copied key by key.
 
 ` + databaseHelp,
 		Examples: `waypoint database import postgres://shop:secret@old.example.com/shop

@@ -30,9 +30,9 @@ func databaseExportCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Write a dump of a database",
 		Args:     "[NAME]",
-		Help: `The dump has the data of one moment, and the apps keep running. For PostgreSQL it is in the format of
-"pg_dump -Fc", and for Redis it is an RDB file. "waypoint database import" reads both, and refuses a dump that was
-cut off.
+		Help: `The dump is consistent, and the apps keep running while it is made. For PostgreSQL it is in the format
+of "pg_dump -Fc", and for Redis it is an RDB file. "waypoint database import" reads both, and refuses a truncated
+dump.
 
 With -output, the file is created or replaced only when the dump is complete.
 

@@ -85,22 +85,22 @@ func databaseRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at, as, from, image string
 	f.String(&as, "as", "", complete.PredictAnything, "`name` of the new database; required")
-	atFlag(f, &at, "the `time` to go back to")
+	atFlag(f, &at, "restore the data as of this `time`")
 	f.String(&image, "image", "", complete.PredictAnything,
-		"base `image` of the new database, such as \"redis:8.0\"; default: that of the old one")
+		"base `image` of the new database, such as \"redis:8.0\"; default: the old database's image")
 	f.String(&from, "from", "", complete.PredictAnything,
-		"use the backups of a lost or destroyed database at this `location` in the same store, "+
+		"use the backups of a lost or destroyed database at this `location` at the same storage provider, "+
 			"such as s3://acme/shop/default/db-01JC...")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Restore a database's backups into a new one",
+		Synopsis: "Restore a database's backups into a new database",
 		Args:     "[NAME]",
-		Help: `To put earlier data in a database's place, use "waypoint restore -at=TIME NAME".
+		Help: `To replace a database's data with earlier data, use "waypoint restore -at=TIME NAME".
 
-It never replaces a database. The new one has the settings of the old one, and passwords and
-backups of its own. For the apps to use it, run "waypoint database replace".
+This command never replaces a database. The new database has the settings of the old one, but its own passwords and
+backups. To make the apps use it, run "waypoint database replace".
 
-Redis keeps no changes between its backups, so -at goes to the newest backup before that time.
+Redis has no point-in-time recovery, so -at selects the newest backup before that time.
 
 ` + databaseHelp,
 		Examples: `waypoint database restore -at="10:30" -as=db2
@@ -143,18 +143,19 @@ Redis keeps no changes between its backups, so -at goes to the newest backup bef
 func databaseRepairCommand() *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "let the last member go on alone although it may lack confirmed writes")
+	f.Bool(&force, "force", "let the last member continue alone, even if it may be missing confirmed writes")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Give a database the members that it lacks",
+		Synopsis: "Add or replace the missing members of a database",
 		Args:     "[NAME]",
-		Help: `A member whose machine has left the swarm moves to a free machine, or is dropped if there is none.
-A database with fewer than three members gets more as soon as there are three machines, unless its block has
-members = 1. Members on machines that are only off or drained stay. The "machine" commands do all this for you.
-The command also starts a database that has been stopped since a restore replaced it.
+		Help: `A member is one of a database's containers. If a member's machine has left the swarm, the member moves
+to a free machine, or is removed if there is none. Members on machines that are only down or drained are kept. Once
+the cluster has three machines, a database with fewer than three members gets more, unless its database block sets
+members = 1. The "machine" commands do all this for you. This command also starts a database that was stopped when a
+restore replaced it.
 
-If only one member is left, it accepts writes alone, provided that it has all confirmed writes. Otherwise the command
-fails. Then bring another machine back, restore a backup, or accept the loss with -force.
+If only one member is left and it has all confirmed writes, it accepts writes alone. If it may be missing some, the
+command fails. In that case, bring another machine back, restore a backup, or accept the loss with -force.
 
 ` + databaseHelp,
 		Examples: `waypoint database repair
@@ -177,19 +178,20 @@ func databaseDestroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var confirmed string
 	var force bool
-	f.Bool(&force, "force", "destroy it although apps use it")
+	f.Bool(&force, "force", "destroy the database even if apps use it")
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
-		"the database's `name` again, instead of the question; required without a terminal")
+		"confirm with the database's `name` instead of at the prompt; required without a terminal")
 	opts := newDatabaseJobFlags(f)
 	last := lastBackupFlag(f, opts)
 	return &cli.Command{
 		Synopsis: "Destroy a database and its data",
 		Args:     "[NAME]",
-		Help: `It asks for the database's name. If the cluster has a bucket, it makes a last backup. Then it deletes the
-data and the backups on its machines. Backups in a bucket stay. A machine that is off deletes its part when it returns.
+		Help: `The command asks you to type the database's name. If the cluster has a bucket, it makes a final backup.
+It then deletes the data and the backups on the database's machines. Backups in a bucket are kept. A machine that is
+down deletes its data when it returns.
 
-It refuses while an app that serves or runs uses the database. "waypoint destroy" keeps databases. While the
-project file has its block, "waypoint up" creates an empty one again. ` + databaseHelp,
+You cannot destroy a database that a serving or running app uses. "waypoint destroy" does not delete databases. Remove
+the database block from the project file too, or "waypoint up" creates an empty database again. ` + databaseHelp,
 		Examples: `waypoint database destroy db2
 			waypoint database destroy db2 -confirm=db2`,
 		Flags:    f,

@@ -16,29 +16,30 @@ import (
 
 func switchDatabaseFlag(f *cli.Flags, p *bool) {
 	f.Bool(p, "switch-database",
-		"let apps leave their data for an empty database, or for the one that an older deployment uses")
+		"let apps switch from their current data to an empty database, or to the database that an older "+
+			"deployment uses")
 }
 
 func databaseReplaceCommand() *cli.Command {
 	f := cli.NewFlags()
 	work := &jobpb.DatabaseWork{}
 	f.String(&work.With, "with", "", f.FromCluster(databaseNames),
-		"`name` of the database that takes its place, such as a restored copy; required")
+		"`name` of the replacement database, such as a restored copy; required")
 	f.String(&work.As, "keep-as", "", complete.PredictAnything,
-		"new `name` of the former database; default: NAME-old, or NAME-old2 and so on")
-	f.Bool(&work.Force, "force", "go on although the other database has no primary, or apps use it under its own name")
+		"new `name` of the replaced database; default: NAME-old, or NAME-old2 and so on")
+	f.Bool(&work.Force, "force", "continue even if the replacement has no primary, or apps use it under its own name")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Put a restored copy in a database's place",
+		Synopsis: "Replace a database with a restored copy",
 		Args:     "[NAME]",
-		Help: `The copy gets the database's name and URL, in this workspace only. All versions of the apps use
-it without a deployment, and the project file stays as it is. Connections are cut, and apps have no database
-while its members restart.
+		Help: `The copy gets the database's name and URL, in this workspace only. All versions of the apps then use
+the copy. You do not need to deploy or to edit the project file. Open connections are closed, and the apps have no
+database while its members restart.
 
-The former database runs on under another name, with its data and backups. What apps wrote to it after the
-restore is not in the copy. To go back, replace the database with the former one.
+The replaced database keeps running under another name, with its data and backups. Anything that apps wrote to it
+after the restore is not in the copy. To undo the change, run this command with the replaced database as -with.
 
-If the command is interrupted, repeat it: that never undoes it. ` + databaseHelp,
+If the command is interrupted, run it again. Repeating it never undoes the replacement. ` + databaseHelp,
 		Examples: `waypoint database replace db -with=db2
 			waypoint database replace db -with=db-old -keep-as=db2`,
 		Flags:    f,

@@ -23,13 +23,13 @@ func databaseUpgradeCommand() *cli.Command {
 	approve := cli.ApprovalFlag(f)
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
-		Synopsis: "Take PostgreSQL to a newer major version",
+		Synopsis: "Upgrade PostgreSQL to a newer major version",
 		Args:     "[NAME]",
-		Help: `It starts the new version, copies all databases and roles into it, and puts it in the old one's
-place. Apps can neither write nor read from the start of the copy until then. If the copy fails or is
-interrupted, they go on with the old version.
+		Help: `The command starts the new version, copies all databases and roles into it, and then replaces the old
+version with it. Apps cannot read or write from the start of the copy until the replacement. If the copy fails or is
+interrupted, the apps continue with the old version.
 
-The former database runs on under another name. Afterward, set the new version in the project file:
+The old database keeps running under another name. Afterward, set the new version in the project file, because
 "waypoint up" refuses the old one. ` + databaseHelp,
 		Examples: `waypoint database upgrade -version=18
 			waypoint database upgrade db -image=postgis/postgis:18-3.6 -auto-approve`,

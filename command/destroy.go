@@ -24,10 +24,12 @@ func destroyCommand() *cli.Command {
 	opts := newJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy deployments and their instances",
-		Help: `Without -deployment it destroys all deployments of the project (or -app) in the workspace. It
-keeps records, artifacts and configuration.
+		Help: `Without -deployment, the command destroys all deployments of the project (or -app) in the workspace.
+Their records, build artifacts and configuration are kept.
 
-A deployment on another machine is destroyed by a runner on that machine.` + "\n\n" + operationHelp,
+A deployment on another machine is destroyed by a runner on that machine.
+
+` + operationHelp,
 		Examples: `waypoint destroy
 			waypoint destroy -app=web -deployment=v3 -auto-approve`,
 		Flags:   f,

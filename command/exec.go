@@ -42,9 +42,9 @@ func newExecFlags(f *cli.Flags, defaultDeployment string) *execFlags {
 	f.Bool(&e.tty, "t", "allocate a terminal")
 	f.Bool(&e.both, "it", "same as -i -t")
 	f.String(&e.deployment, "deployment", "", f.FromCluster(deploymentVersions),
-		"in an instance of this `deployment`: a version like v3, or an ID; default: the "+defaultDeployment)
+		"run in an instance of this `deployment`: a version like v3, or an ID; default: the "+defaultDeployment)
 	f.String(&e.instance, "instance", "", f.FromCluster(instanceIDs),
-		"in the `instance` with this ID, or the end of an ID")
+		"run in the `instance` with this ID; the end of an ID is enough")
 	e.scope = cli.ScopeFlags(f, "the `app`; required if the project has several", cli.DefaultWorkspaceUsage)
 	e.conn = cli.ConnectionFlags(f)
 	return e
@@ -109,12 +109,12 @@ func execCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run a command inside an instance",
 		Args:     "-- COMMAND [ARG...]",
-		Help: `The command runs with the app's environment and PATH. The exit code is that of the command, 128
-plus the signal number if a signal killed it, or 1 if it could not run.
+		Help: `The command runs with the app's environment and PATH. Waypoint exits with the command's exit code, with
+128 plus the signal number if a signal killed the command, or with 1 if it could not run.
 
-Signals are forwarded. Without a terminal, a third Ctrl-C closes the session. If a server fails, the session
-continues through another one within 10s. To run a command named "list", put "--" before it: "waypoint exec
-list" lists past sessions.`,
+Signals are forwarded. Without a terminal, a third Ctrl-C closes the session. If a server fails, the session continues
+through another server within 10s. "waypoint exec list" lists past sessions, so to run a program named "list", put
+"--" before it.`,
 		Examples: `waypoint exec -it -- sh
 			waypoint exec -app=web -- ps aux
 			waypoint exec -i -- sh -c 'cat >/tmp/in' <file`,
@@ -132,13 +132,13 @@ func runCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Run a task in an instance of the newest version",
 		Args:     "-- COMMAND [ARG...]",
-		Help: `It does by hand what before_release does in the project file: for example, it migrates the
-database between "waypoint deploy" and "waypoint release". The exit code is that of the command.
+		Help: `Use this command to do by hand what before_release does in the project file. For example, migrate the
+database between "waypoint deploy" and "waypoint release". The exit code is the task's.
 
-If the app has crashed, the command gets a container with the version's variables and volumes. The app does not
-start until the command has ended.
+If the app has crashed, the task gets a container with the version's variables and volumes. The app does not start
+until the task exits.
 
-"waypoint exec" is the same for an instance that serves now.`,
+To run a command in the version that currently gets traffic, use "waypoint exec".`,
 		Examples: `waypoint run -- rake db:migrate
 			waypoint run -it -- sh`,
 		Flags:    f,
@@ -215,7 +215,7 @@ func execListCommand() *cli.Command {
 	var instance string
 	var running bool
 	f.String(&instance, "instance", "", f.FromCluster(instanceIDs),
-		"only in the `instance` with this ID, or the end of an ID")
+		"only sessions in the `instance` with this ID; the end of an ID is enough")
 	f.Bool(&running, "running", "only running sessions")
 	list.limited(f)
 	return &cli.Command{

@@ -16,7 +16,7 @@ func overview() []cli.Section {
 	return []cli.Section{
 		{Heading: "Start", Commands: []string{"machine init", "init", "import", "login"}},
 		{Heading: "Deploy", Commands: []string{"up", "rollback", "update", "config", "hostname"}},
-		{Heading: "Look", Commands: []string{"status", "logs", "exec", "open", "ui"}},
+		{Heading: "Inspect", Commands: []string{"status", "logs", "exec", "open", "ui"}},
 		{Heading: "Data", Commands: []string{"backup", "restore", "database", "volume"}},
 		{Heading: "Machines", Commands: []string{"machine", "notify", "token"}},
 	}

@@ -21,21 +21,22 @@ func hostnameAddCommand() *cli.Command {
 	f := cli.NewFlags()
 	var redirect, port string
 	f.String(&port, "port", "", complete.PredictAnything,
-		"send visitors to this `port` among the app's extra_ports; default: its main port")
+		"send visitors to this `port` from the app's extra_ports; default: its main port")
 	f.String(&redirect, "redirect", "", complete.PredictAnything,
-		"send visitors on to the same path at this `domain`, with status 308")
+		"redirect visitors to the same path at this `domain`, with status 308")
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Serve an app under your own domain",
 		Args:     "DOMAIN[/PATH]",
-		Help: `Point the domain to the servers with a DNS record: "waypoint operator url check" says which.
-Every server serves the domain. If the cluster orders certificates, the printed URL works once it has got one.
+		Help: `Point the domain to the servers with a DNS record. "waypoint operator url check" shows which record you
+need. Every server serves the domain. If the cluster orders certificates, the printed URL works once the domain's
+certificate is issued.
 
-With a path, the app gets the requests for that path and all below it, unchanged. The host must belong to an app
-of the same project and workspace, which keeps the rest.
+With DOMAIN/PATH, the app gets the requests for that path and everything below it, with the path unchanged. The domain
+must already belong to an app in the same project and workspace. That app still gets all other paths.
 
-Run it again to change a redirect, a port, or the app of a path.`,
+Run the command again to change a redirect, a port, or the app that serves a path.`,
 		Examples: `waypoint hostname add shop.example.com
 			waypoint hostname add -app=web shop.example.com
 			waypoint hostname add -app=web -redirect=shop.example.com www.shop.example.com

@@ -30,31 +30,36 @@ func importCommand() *cli.Command {
 	var finish, planOnly bool
 	var choices oldhost.Choices
 	f.String(&name, "name", "", complete.PredictAnything, "`name` of the new project and its directory; default: PROJECT")
-	f.Bool(&planOnly, "plan", "only list what moves, what is left, and what is open")
-	f.List(&choices.Leave, "leave", complete.PredictAnything, "an `item` of the plan that stays behind")
-	f.List(&choices.Take, "take", complete.PredictAnything, "an `item` of the plan that moves too")
+	f.Bool(&planOnly, "plan",
+		"only show the plan: which items move, which are left behind, and which need your decision")
+	f.List(&choices.Leave, "leave", complete.PredictAnything, "leave this `item` of the plan behind")
+	f.List(&choices.Take, "take", complete.PredictAnything, "move this `item` of the plan too")
 	f.String(&choices.ProjectDir, "project-dir", "", complete.PredictAnything,
-		"the `directory` with the Compose files on the old host; default: that in the containers' labels")
+		"the `directory` with the Compose files on the old host; default: the one in the containers' labels")
 	f.Bool(&finish, "finish", "stop the old containers, copy what has changed, and start the site here")
 	var unchecked []string
-	f.List(&unchecked, "unchecked", complete.PredictAnything, "a `domain` that need not answer in the trial as on the old host")
+	f.List(&unchecked, "unchecked", complete.PredictAnything,
+		"a `domain` whose response in the trial may differ from its response on the old host")
 	approve := cli.ApprovalFlag(f)
 	sshOptions := machine.SSHFlags(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Move a running Compose project here from another host",
 		Args:     "ssh://USER@HOST/PROJECT",
-		Help: `PROJECT is a name that "docker compose ls" shows on the old host, also with Coolify, Dokploy or Portainer. The
-command first lists all that the site has, and says of each item whether it moves, is left, or is open. It writes the
-project to a new directory, and copies its images and data while the old site serves. Then it prints the URL of a
-trial, which needs a login and reaches nothing outside. What you write there is discarded.
+		Help: `PROJECT is a name that "docker compose ls" shows on the old host, which can also run Coolify, Dokploy
+or Portainer. The command first shows a plan, which marks each item of the site as "moves", "left" or "open"
+(undecided). It writes the project to a new directory, and copies the images and data while the old site keeps
+serving. It then prints the URL of a trial copy, which requires a login and cannot access the network outside the
+cluster. Changes that you make in the trial are discarded.
 
-Decide on open items with -leave or -take, because -finish refuses until then. Later commands remember your choices.
+Decide each open item with -leave or -take, because -finish refuses to run while any is open. Later runs remember your
+choices.
 
-With -finish it asks, stops the old containers, copies the difference, starts the site here, and lists the DNS
-records to change. If that fails, it starts the old containers again. It deletes nothing on the old host.
+With -finish, the command asks for confirmation, stops the old containers, copies what has changed, starts the site
+here, and lists the DNS records to change. If that fails, it starts the old containers again. It deletes nothing on
+the old host.
 
-You can repeat both commands. They need root or sudo on the old host, and an admin's token.`,
+You can repeat both steps. They need root or sudo on the old host, and an admin token.`,
 		Examples: `waypoint import -plan ssh://root@old.example.com/blog
 			waypoint import -leave=mount:player:/media ssh://root@old.example.com/blog
 			waypoint import -finish ssh://root@old.example.com/blog`,

@@ -40,27 +40,31 @@ func initCommand() *cli.Command {
 	f.String(&opts.name, "name", "", complete.PredictAnything,
 		"`name` of the project in a new file; default: the directory's name")
 	f.String(&opts.from, "from", "", complete.PredictFiles("*"),
-		"start from the Compose files or the template of Coolify or Dokploy in this directory, file or `URL`")
+		"start from the Compose files, or the Coolify or Dokploy template, in this directory, file or `URL`")
 	f.Bool(&opts.databases, "databases",
-		"turn the services of PostgreSQL and Redis into database blocks, which have failover and backups")
+		"turn PostgreSQL and Redis services into database blocks, which have failover and backups")
 	f.Bool(&opts.volumes.all, "volumes",
-		"turn the absolute paths to which services write into volumes, which you then fill; default: ask on a terminal")
+		"replace the absolute host paths that services write to with volumes, which you then fill; default: "+
+			"ask on a terminal")
 	f.String(&opts.workspace, "workspace", "", complete.PredictAnything,
 		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
 	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Create or check a project file, register the project",
-		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
-Compose files, Dockerfile, Procfile, server or static site that is here, or else with an example app.
-For apps in Python, Ruby, PHP, JavaScript and Go, it also writes a Dockerfile, and adds their workers and
-databases. A Compose file that only starts services for your computer is left out, unless COMPOSE_FILE names it.
+		Synopsis: "Create or check a project file, and register the project",
+		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one. It starts from
+what it finds here: Compose files, a Dockerfile, a Procfile, a server or a static site. If it finds none, it writes an
+example app. For Python, Ruby, PHP, JavaScript and Go apps, it also writes a Dockerfile, and adds their workers and
+databases. It ignores a Compose file that only starts services for local development, unless COMPOSE_FILE selects that
+file.
 
-It overwrites no file. It reports what "waypoint up" would refuse in the file, with line and column, and exits
-with 1 if the file has a mistake or none of its apps can run. If Compose files have a mistake, it writes nothing.
+The command never overwrites a file. It reports everything in the project file that "waypoint up" would refuse, with
+line and column. It exits with code 1 if the file has an error or none of its apps can run. If the Compose files have
+an error, it writes nothing.
 
-Unless the file has a mistake, it then registers the project and its apps with the cluster, if one is configured.
-For Compose files, and for a project with data, it ends with what the project survives and what has no backup.`,
+If the file has no errors and you have configured a cluster, the command then registers the project and its apps
+there. For Compose files and for projects with data, it also shows which failures the project survives, and which data
+has no backup.`,
 		Examples: `waypoint init
 			waypoint init -name=shop
 			waypoint init -databases

@@ -171,7 +171,8 @@ func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 func jobCancelCommand() *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "give up the revert of an atomic update: end the hold, and leave apps and data as they are")
+	f.Bool(&force, "force",
+		"stop trying to roll back an atomic update: resume requests, and leave apps and data as they are")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Cancel a job",

@@ -9,12 +9,12 @@ import (
 	"waypoint/errs"
 )
 
-const placeHelp = `A job runs where -remote or -local says. Without either, it is remote in a cluster that
-"waypoint machine init" has set up, and local in any other; "waypoint machine settings" changes that.
+const placeHelp = `-remote and -local select where a job runs. By default, jobs are remote in a cluster that "waypoint
+machine init" set up, and local in any other cluster; "waypoint machine settings" changes that.
 
-With -local the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C
-cancels the job; a second Ctrl-C exits immediately. The end of the terminal or SSH connection cancels it too,
-unless the command was started with nohup. While another job works on the same app in the same workspace, it waits.
+With -local the job runs on this machine, in the project's directory, on a runner inside this command. Ctrl-C cancels
+the job; a second Ctrl-C exits immediately. Closing the terminal or SSH connection cancels the job too, unless the
+command was started with nohup. The job waits while another job works on the same app in the same workspace.
 
 With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
 sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
@@ -32,7 +32,7 @@ type placeFlags struct {
 func (p *placeFlags) add(f *cli.Flags) {
 	p.flags = f
 	f.Bool(&p.remote, "remote",
-		`run the job on a runner of the cluster; the default if "waypoint machine settings" says so`)
+		`run the job on a runner of the cluster; "waypoint machine settings" can make this the default`)
 	f.Bool(&p.local, "local", "run the job on this machine, whatever the cluster's default is")
 	f.SetGroup(cli.RunnerGroup, "remote", "local")
 }

@@ -46,14 +46,14 @@ type jobFlags struct {
 	job         *jobpb.Job      // has its ID once the job is submitted, and everything once it has ended
 }
 
-const operationHelp = `Ctrl-C cancels a local job, and leaves a remote one running. "waypoint help flags" says where
-jobs run.`
+const operationHelp = `Ctrl-C cancels a local job, but leaves a remote job running. "waypoint help flags" explains
+where jobs run.`
 
 // newProjectJobFlags is like newJobFlags, for commands whose job reads the project's files. It also adds -supersede
 // and -ref.
 func newProjectJobFlags(f *cli.Flags) *jobFlags {
 	opts := newJobFlags(f)
-	f.Bool(&opts.supersede, "supersede", "cancel queued jobs whose work this one includes")
+	f.Bool(&opts.supersede, "supersede", "cancel the queued jobs that this job makes unnecessary")
 	f.String(&opts.ref, "ref", "", complete.PredictAnything,
 		"with -remote: use this `branch`, tag or commit of the project's Git repository; "+
 			"default: the branch that the workspace follows")
@@ -76,7 +76,7 @@ func newJobFlagsIn(f *cli.Flags, scope *cli.Scope) *jobFlags {
 	f.String(&opts.host, "host", "", complete.PredictAnything, "with -remote: use a runner on this `host`")
 	f.Map(&opts.labels, "runner-label", "with -remote: use a runner with the label `key=value`; may be repeated")
 	f.String(&opts.folder, "folder", "", complete.PredictDirs("*"),
-		"with -remote: use this directory (`dir`) on the runner's host, and send nothing")
+		"with -remote: use this directory (`dir`) on the runner's host, and upload nothing")
 	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),
 		"`path` of waypoint-entrypoint; default: next to this program, then in PATH")
 	f.SetGroup(cli.RunnerGroup, "detach", "host", "runner-label", "folder", "entrypoint")
@@ -95,8 +95,8 @@ func (opts *jobFlags) addVariableFlags(f *cli.Flags) {
 // withShareDataFlag adds -share-data, for commands that start instances. It returns its receiver.
 func (opts *jobFlags) withShareDataFlag(f *cli.Flags) *jobFlags {
 	f.Bool(&opts.shareData, "share-data",
-		"start apps although another app or container is writing to their volumes or directories; "+
-			"most databases do not survive that")
+		"start apps even if another app or container is writing to their volumes or directories; this "+
+			"corrupts most databases")
 	return opts
 }
 

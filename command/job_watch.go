@@ -255,7 +255,7 @@ func jobWatchCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Follow a job and its output",
 		Args:     "ID",
-		Help: `For a job that has ended, it shows the stored output. The exit code is 0 if the job succeeds,
+		Help: `For a job that has finished, it shows the stored output. The exit code is 0 if the job succeeds,
 otherwise 1. Ctrl-C leaves the job running.`,
 		Examples: `waypoint job watch 01J9ZQ6V8N0000000000000000`,
 		Flags:    f,

@@ -30,21 +30,21 @@ func loginCommand() *cli.Command {
 		"user `token`; @file reads it from a file; default: single sign-on or a prompt, "+
 			"or standard input without a terminal")
 	f.String(&name, "context", "", cli.PredictContexts(),
-		"`name` of the context to create or replace; "+
-			"default: \"default\", or the selected one unless you pass both -addr and -ca")
+		"`name` of the context to create or replace; default: the selected context, or \"default\" if there is "+
+			"none or you pass both -addr and -ca")
 	var ssoFlags ssoLoginFlags
 	ssoFlags.define(f)
 	return &cli.Command{
 		Synopsis: "Log in to a cluster and save it as a context",
-		Help: `The first node of a cluster prints this command with its flags when it starts. Login checks the
-token, saves it with the server addresses in a file that only you can read, and makes the context the default.
+		Help: `The first server of a cluster prints this command, with its flags, when it starts. The command checks
+your token, and saves it with the server addresses in a file that only you can read. This saved login is called a
+context, and it becomes the default.
 
-If the cluster has single sign-on and you have no valid token, it opens your browser. Where there is none, it
-names a page that gives you a code to type.
+If the cluster uses single sign-on and you have no valid token, the command opens your browser. Without a browser, it
+prints the address of a page that gives you a code to type.
 
-It also saves the addresses of the cluster's other servers. After adding nodes, run "waypoint login" without
-flags to update them. To replace the token of the selected context, pass only -token, for its addresses only
--addr, and for its certificate authority only -ca.`,
+The addresses of the cluster's other servers are saved too. After you add servers, run "waypoint login" without flags
+to update the addresses. To change one part of the selected context, pass only that flag: -token, -addr or -ca.`,
 		Examples: `waypoint login
 			waypoint login -no-browser
 			waypoint login -addr=10.1.0.1:9701

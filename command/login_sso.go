@@ -41,8 +41,7 @@ type ssoLoginFlags struct {
 func (s *ssoLoginFlags) define(f *cli.Flags) {
 	s.flags = f
 	f.Bool(&s.on, "sso",
-		"log in through the cluster's provider even with a valid token or without a terminal; "+
-			"-sso=false asks for a token")
+		"use single sign-on, even with a valid token or without a terminal; -sso=false asks for a token")
 	f.Bool(&s.noBrowser, "no-browser", "like -sso, but open no browser: get a code on another device, and type it here")
 	f.Uint(&s.port, "callback-port", sso.LoopbackPort,
 		"`port` on localhost to which the provider sends the browser; 0 chooses a free one")

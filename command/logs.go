@@ -21,19 +21,19 @@ import (
 	"waypoint/internal/resume"
 )
 
-const logsHelp = `Lines of all instances are merged by time. The prefix is the app and the end of the instance's
-ID; "*" marks messages of the entrypoint itself, and ">" requests at the app's URLs: method, path, status,
-duration, size and client. -source=app hides them. Control characters in lines are shown like \x1b, unless you
-pass -raw. Lost lines are reported on standard error with their number and size. If the server fails, the
-command continues with another one and repeats no line.
+const logsHelp = `The lines of all instances are merged by time. Each line starts with the app and the end of the
+instance's ID. "*" marks messages from Waypoint's entrypoint. ">" marks requests to the app's URLs, with method, path,
+status, duration, size and client; -source=app hides these. Control characters are shown like \x1b, unless you pass
+-raw. If lines are lost, their number and size are reported on standard error. If the server fails, the command
+continues with another server and repeats no line.
 
-If the servers keep a history (log_history), -since reads it, with the lines of former deployments. So does
-naming a deployment or instance that has ended.
+If the servers keep a log history (log_history), -since reads it, including the lines of earlier deployments. The
+history is also read when you select a deployment or instance that no longer runs.
 
--tail counts lines before -grep selects some of them, and requests for each server.
+-tail is applied before -grep. For requests, -tail counts separately for each server.
 
-With -json it prints one object for each line, with its whole "text"; "partial" marks a line whose end is lost
-or not yet written. Objects with "gap" and "notice" report lost lines and other messages.`
+-json prints one object per line, with the whole line in "text". "partial" marks a line whose end is lost or not yet
+written. Objects with "gap" report lost lines, and objects with "notice" carry other messages.`
 
 func logsCommand() *cli.Command {
 	f := cli.NewFlags()
@@ -44,22 +44,22 @@ func logsCommand() *cli.Command {
 	filter := &logFilter{}
 	var since time.Duration
 	var sources []string
-	f.Bool(&request.Follow, "follow", "wait for new lines until Ctrl-C")
+	f.Bool(&request.Follow, "follow", "keep printing new lines until Ctrl-C")
 	f.Alias("f", "follow")
-	f.Uint(&tail, "tail", 0, "start with the last `number` of lines of each instance; default: all stored lines")
+	f.Uint(&tail, "tail", 0, "start with this `number` of recent lines from each instance; default: all stored lines")
 	f.Alias("n", "tail")
-	f.Duration(&since, "since", 0, "only lines of this last `duration`, like 10m or 2d; includes the history")
+	f.Duration(&since, "since", 0, "only lines from the last `duration`, like 10m or 2d; includes the log history")
 	f.String(&filter.text, "grep", "", complete.PredictAnything,
-		"only lines that contain this `text`, also if colors interrupt it")
+		"only lines that contain this `text`, ignoring color codes")
 	f.List(&sources, "source", complete.PredictSet(logSources()...),
-		"only lines of this `source`: app, stdout, stderr or edge (requests at the app's URLs); "+
-			"default: app and edge; may be repeated")
+		"only lines from this `source`: app, stdout, stderr or edge (requests to the app's URLs); default: "+
+			"app and edge; may be repeated")
 	f.Bool(&options.Times, "timestamps", "show the time of each line")
 	f.Alias("t", "timestamps")
-	f.Bool(&options.Raw, "raw", "print control characters in lines as they are, such as colors")
+	f.Bool(&options.Raw, "raw", "print control characters, such as color codes, without escaping them")
 	deploymentFlag(f, &deployment)
 	f.String(&instance, "instance", "", f.FromCluster(instanceIDs),
-		"only the `instance` with this ID, or the end of an ID, as in the prefix of the lines")
+		"only the `instance` with this ID; the end of an ID, as in each line's prefix, is enough")
 	scope := cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
 	return &cli.Command{

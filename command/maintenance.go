@@ -20,9 +20,9 @@ func maintenanceOnCommand() *cli.Command {
 	turnOn := func(req *hostnamepb.SetMaintenanceRequest) { req.RetryAfter = durationpb.New(retryAfter) }
 	return &cli.Command{
 		Synopsis: "Show visitors a maintenance page",
-		Help: `The app's URLs answer with status 503 and the maintenance_page of its url block, or a plain
-one, until "waypoint maintenance off". The app keeps running and can be deployed. The URLs of single deployments
-still lead to it: see "waypoint open -deployment".`,
+		Help: `The app's URLs respond with status 503 and the maintenance_page of its url block, or a plain one, until
+"waypoint maintenance off". The app keeps running and can be deployed. The URLs of single deployments still point to
+the app: see "waypoint open -deployment".`,
 		Examples: `waypoint maintenance on
 			waypoint maintenance on -app=web -retry-after=1h`,
 		Flags: f,

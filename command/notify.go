@@ -23,27 +23,29 @@ func notifyAddCommand() *cli.Command {
 	request := &notifypb.AddTargetRequest{}
 	var to, heartbeat string
 	var events []string
-	f.String(&to, "to", "", complete.PredictAnything, "the `URL`, or @FILE with it; @- is standard input")
+	f.String(&to, "to", "", complete.PredictAnything,
+		"the `URL` to send notifications to; @FILE reads it from a file, @- from standard input")
 	f.String(&heartbeat, "heartbeat", "", complete.PredictAnything,
-		"instead of -to, the `URL` of a monitor that expects regular requests, or @FILE with it")
+		"instead of -to: the `URL` of a monitor that expects regular requests; @FILE reads it from a file")
 	f.String(&request.Name, "name", "", complete.PredictAnything,
-		"a `name` for the target; default: that of its service")
+		"a `name` for the target; default: the name of its service")
 	f.String(&request.Project, "project", "", cli.CompleteProjects(f),
-		"only events of this `project`; default: those of all, and of the cluster")
+		"only events of this `project`; default: events of all projects and of the cluster")
 	f.List(&events, "event", complete.PredictSet(notifypb.Types()...),
-		"only this `type` of events: "+strings.Join(notifypb.Types(), ", ")+"; may be repeated")
+		"only this `type` of event: "+strings.Join(notifypb.Types(), ", ")+"; may be repeated")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Send notifications to a chat, by email or to a webhook",
 		Args:     "-to=URL | -heartbeat=URL",
-		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail
-server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored
-encrypted and never shown again.
+		Help: `The URL can be a Slack, Discord or Teams webhook, an ntfy.sh topic, or a mail server. Any other URL
+receives JSON, unless you prefix it with slack+, discord+, teams+ or ntfy+ to select that format. The URL is stored
+encrypted, and is never shown again.
 
-A heartbeat is a ping URL of Healthchecks.io, or a push URL of Uptime Kuma. The cluster requests it every minute while
-its sites and backups are well. So that monitor also tells you when all machines are off.
+A heartbeat is a Healthchecks.io ping URL or an Uptime Kuma push URL. The cluster requests it every minute while its
+sites and backups are healthy. The monitor can therefore alert you even when all machines are down.
 
-Developers add targets for their projects, with TLS and on the public internet. Admins add any.`,
+Developers can add targets for their own projects, if the target uses TLS and is on the public internet. Admins can
+add any target.`,
 		Examples: `waypoint notify add -to=@slack-url.txt
 			waypoint notify add -heartbeat=https://hc-ping.com/UUID
 			waypoint notify add -to=ntfy+https://ntfy.example.com/shop -project=shop -event=deployment,app
@@ -94,8 +96,8 @@ func notifyListCommand() *cli.Command {
 	f.String(&request.Project, "project", "", cli.CompleteProjects(f), "only the targets of this `project`")
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
-		Synopsis: "List the targets of notifications",
-		Help:     `Those that get no messages are marked with "!" and explained below the table.`,
+		Synopsis: "List notification targets",
+		Help:     `Targets that are not receiving messages are marked with "!" and explained below the table.`,
 		Examples: `waypoint notify list`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -174,8 +176,8 @@ func targetCommand(c *cli.Command, conn *cli.Connection, run targetFunc) *cli.Co
 
 func notifyRemoveCommand() *cli.Command {
 	c := &cli.Command{
-		Synopsis: "Remove a target of notifications",
-		Help:     "Messages that wait for it are dropped.",
+		Synopsis: "Remove a notification target",
+		Help:     `Messages that are still queued for the target are dropped.`,
 		Examples: `waypoint notify remove shop/slack`,
 		Flags:    cli.NewFlags(),
 	}
@@ -193,8 +195,8 @@ func notifyRemoveCommand() *cli.Command {
 func notifyTestCommand() *cli.Command {
 	c := &cli.Command{
 		Synopsis: "Send a test message to a target",
-		Help: `The leader sends it, together with what waits for the target. The exit code is 1 if it is not
-accepted.`,
+		Help: `The cluster's leader sends the test message, together with any messages that are queued for the target.
+The exit code is 1 if the target does not accept it.`,
 		Examples: `waypoint notify test slack`,
 		Flags:    cli.NewFlags(),
 	}

@@ -22,10 +22,11 @@ func openCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Open the URL of an app in a browser",
-		Help: `It prints the URL. On a terminal it also opens it in your browser.
+		Help: `The command prints the URL. On a terminal, it also opens the URL in your browser.
 
-If a preview or a private deployment needs a login, the URL has a ticket that is valid for a minute. Whoever opens it
-gets a cookie for 12 hours. A script can do that with: curl -L -c cookies "$(waypoint open -workspace=pr-42)"`,
+If a preview or a private deployment requires a login, the URL contains a ticket that is valid for one minute. Whoever
+opens the URL gets a login cookie for 12 hours. To get the cookie in a script, run: curl -L -c cookies "$(waypoint
+open -workspace=pr-42)"`,
 		Examples: `waypoint open
 			waypoint open -app=web -deployment=v3`,
 		Flags: f,

@@ -22,7 +22,7 @@ func outdatedCommand() *cli.Command {
 	f := cli.NewFlags()
 	var cached bool
 	var daily string
-	f.Bool(&cached, "cached", "ask no registry, and show what the last check has found")
+	f.Bool(&cached, "cached", "show the result of the last check, without contacting any registry")
 	f.String(&daily, "daily", "", complete.PredictSet("on", "off"), "turn the daily check of the selected workspaces `on` or off")
 	opts := &jobFlags{scope: backupScopeFlags(f)}
 	opts.placeFlags.add(f)
@@ -30,12 +30,14 @@ func outdatedCommand() *cli.Command {
 	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show which images have a newer build or version",
-		Help: `A job asks the registries about the images that serve, and pulls nothing. "waypoint update" deploys a newer
-build of the same tag, and with -follow a newer version. For another major version, edit the project file and run
-"waypoint up". For an image that the project builds, the job asks about the images after FROM.
+		Help: `The command checks the registries for newer builds and versions of the images that currently serve. It
+pulls nothing. For an image that the project builds, it checks the base images in the FROM lines. "waypoint update"
+deploys a newer build of the same tag, or with -follow a newer version. For another major version, edit the project
+file and run "waypoint up".
 
-Without -project, the command checks the project in this directory, or else all projects. The cluster's runners also do
-that by themselves every day. The exit code is 1 if a registry could not be asked.`,
+Without -project, the command checks the project in this directory. Outside a project's directory, it checks all
+projects. The cluster's runners also run this check automatically every day. The exit code is 1 if a registry could
+not be queried.`,
 		Examples: `waypoint outdated
 			waypoint outdated -project=shop -cached -json
 			waypoint outdated -project=shop -daily=off`,

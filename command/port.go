@@ -50,7 +50,7 @@ func portOpenCommand() *cli.Command {
 		Args:     "PORT[-PORT][/udp]...",
 		Help: `Apps can publish only the ports that an admin has opened. At first, none is open.
 
-If a running app already wants one of the TCP ports, the servers listen on it at once. For a range, the command
+If a running app already wants one of the TCP ports, the servers listen on it immediately. For a range, the command
 first lists those ports and asks. A UDP port needs another "waypoint up".`,
 		Examples: `waypoint port open 2222
 			waypoint port open 25 587 993
@@ -78,9 +78,9 @@ func portCloseCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Stop apps from publishing ports",
 		Args:     "PORT[-PORT][/udp]...",
-		Help: `The servers stop listening on the TCP ports at once, and end their connections. The machine service drops
-the packets for the UDP ports; on a machine without it, they stay published until the app's next "waypoint up".
-If apps use some of the ports, the command first lists those and asks.`,
+		Help: `The servers stop listening on the TCP ports immediately, and close their connections. The machine
+service drops the packets for the UDP ports; on a machine without it, they stay published until the app's next
+"waypoint up". If apps use some of the ports, the command first lists those and asks.`,
 		Examples: `waypoint port close 2222
 			waypoint port close 27015-27030/udp`,
 		Flags: f,

@@ -31,7 +31,7 @@ func portForwardCommand() *cli.Command {
 		Help: `It listens on each local port and connects to PORT inside an instance of the app, through the
 cluster: the instance needs no port that is open to the network. LOCAL defaults to PORT; 0 chooses a free port.
 
-Ctrl-C ends it. If a server fails, open connections end and new ones use another server.`,
+Ctrl-C stops it. If a server fails, open connections close and new ones use another server.`,
 		Examples: `waypoint port-forward web 5432
 			waypoint port-forward web 8080:80 9229`,
 		Flags:    f,

@@ -29,8 +29,8 @@ func previewListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the previews of a project",
-		Help: `It also says why a preview waits or has failed. A deployed preview whose apps are not healthy is "down",
-"restarting" or "degraded". With -json, that word is in "health".
+		Help: `It also shows why a preview waits or has failed. A deployed preview whose apps are not healthy is
+"down", "restarting" or "degraded". With -json, that word is in "health".
 
 A "preview" block in the project file switches previews on. If the project has a Git repository, the block counts
 once it is deployed from the branch that the workspace "default" follows, or else the first workspace that follows

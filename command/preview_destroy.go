@@ -32,7 +32,7 @@ func previewDestroyCommand() *cli.Command {
 		Synopsis: "Remove a preview with its data",
 		Args:     "[NUMBER]",
 		Help: `It succeeds if there is no such preview, so CI can run it for every pull request that is closed. If the
-removal fails or the command is interrupted, the cluster goes on until nothing is left.
+removal fails or the command is interrupted, the cluster continues until nothing is left.
 
 An open pull request gets a new preview, with fresh data, at its next push.`,
 		Examples: `waypoint preview destroy 42

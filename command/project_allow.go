@@ -38,9 +38,9 @@ func projectAllowCommand() *cli.Command {
 		return &projectpb.AllowRequest{Allow: names, AllowIn: limited}
 	})
 	c.Synopsis = "Give a project's apps power over their machines"
-	c.Help = `Only an admin can do this. It holds for all apps of the project, until the project is deleted. Most allowances
-let an app become root on its machine, so give them only to software that you trust. Without -workspace, they also let
-a token for any one workspace become root.
+	c.Help = `Only an admin can do this. It applies to all apps of the project, until the project is deleted. Most
+allowances let an app become root on its machine, so give them only to software that you trust. Without -workspace,
+they also let a token for any one workspace become root.
 "waypoint project inspect" shows what a project is allowed.
 
 ` + allowancesHelp
@@ -56,7 +56,7 @@ func projectDenyCommand() *cli.Command {
 	})
 	c.Synopsis = "Take allowances away from a project"
 	c.Help = `Only an admin can do this. Apps that need the allowances can no longer be deployed, rolled back to or
-scaled up. Instances that run keep running, and the command names their apps. What previews and limited tokens
+scaled up. Instances that run keep running, and the command lists their apps. What previews and limited tokens
 lose, they lose with their next deployment.
 
 ` + allowancesHelp

@@ -53,10 +53,10 @@ func projectApplyCommand() *cli.Command {
 
 "waypoint init" and "waypoint up" do this too.
 
-The cluster keeps the values of -var and -var-file encrypted. Only runners get them, with each job of the
-project, and hide them in its output. They override a variable's default, env and env_file, and no other source.
-Previews get a value only if it was last stored with -previews. -only-previews stores a second value, such as a
-test key, which previews get instead.
+The cluster stores the values of -var and -var-file encrypted. Only runners get them, with each job of the project,
+and hide them in its output. They override a variable's default, env and env_file, and no other source. Previews get a
+value only if it was last stored with -previews. -only-previews stores a second value, such as a test key, which
+previews get instead.
 
 ` + inheritHelp + "\n\n" + sourceHelp + "\n\n" + filesHelp,
 		Examples: `waypoint project apply

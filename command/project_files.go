@@ -20,9 +20,9 @@ import (
 // maxStoredFile is the most that the cluster stores for a project, in bytes.
 const maxStoredFile = 256 << 10
 
-const filesHelp = `With -file, the cluster keeps the project's files instead of a repository, encrypted, as it does with
-those that are pasted into the web UI. They replace all that it has kept before. For a repository with -auto-init, they
-replace the files that the cluster adds to it, and must include waypoint.hcl.`
+const filesHelp = `With -file, the cluster stores the project's files instead of a repository, encrypted, as it does
+with those that are pasted into the web UI. They replace all that it has stored before. For a repository with
+-auto-init, they replace the files that the cluster adds to it, and must include waypoint.hcl.`
 
 // addFiles adds the files that -file names to a request.
 func addFiles(env *cli.Env, request *projectpb.ApplyProjectRequest, paths []string) error {

@@ -22,7 +22,7 @@ import (
 const (
 	filterApp       = "only this `app`"
 	filterWorkspace = "only this `workspace`"
-	filterHelp      = `In a project's directory, the default is to list only that project.`
+	filterHelp      = `In a project's directory, only that project is listed by default.`
 )
 
 // listFlags holds the flags of the commands that list records.
@@ -202,10 +202,10 @@ func instanceListCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the running instances of apps",
-		Help: filterHelp + ` An instance that is connected to a server is starting, ready, unready or
-restarting; REASON says why. CPU and MEMORY are those of "waypoint top". MACHINE is where it runs, NODE the
-server that it is connected to, and HOST its own hostname. STARTS is how often its entrypoint has started the
-app. CONFIG is "restart queued" while the instance waits to restart with a new configuration.`,
+		Help: filterHelp + ` An instance that is connected to a server is starting, ready, unready or restarting;
+REASON shows why. CPU and MEMORY are those of "waypoint top". MACHINE is where it runs, NODE the server that it is
+connected to, and HOST its own hostname. STARTS is how often its entrypoint has started the app. CONFIG is "restart
+queued" while the instance waits to restart with a new configuration.`,
 		Examples: `waypoint instance list -deployment=v3`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {

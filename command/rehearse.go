@@ -17,8 +17,9 @@ import (
 
 // withRehearseFlag adds -rehearse, for commands that deploy new versions. It returns its receiver.
 func (opts *jobFlags) withRehearseFlag(f *cli.Flags) *jobFlags {
-	f.Bool(&opts.rehearses, "rehearse", "change nothing: deploy in a temporary offline fork, "+
-		"and exit with 1 if that fails, deletes much data, or gives recently visited paths a worse status")
+	f.Bool(&opts.rehearses, "rehearse",
+		"test the deployment in a temporary offline fork, and change nothing; exit with 1 if it fails, "+
+			"deletes a lot of data, or makes recently visited paths return a worse status")
 	return opts
 }
 

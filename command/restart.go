@@ -37,9 +37,9 @@ func restartCommand() *cli.Command {
 "max_unavailable" instances at a time ("waypoint config policy"), and no more of them if the first ones do not
 come back. Without -deployment it restarts the deployments that serve.
 
-It waits until all instances that are connected have restarted, and names the others, such as those of a lost machine.
+It waits until all instances that are connected have restarted, and lists the others, such as those of a lost machine.
 
-Ctrl-C ends the command; the restart continues.`,
+Ctrl-C stops the command; the restart continues.`,
 		Examples: `waypoint restart
 			waypoint restart -app=web -deployment=v3 -detach`,
 		Flags: f,

@@ -20,36 +20,43 @@ import (
 	"waypoint/internal/ids"
 )
 
-const restoreHelp = `It brings back the whole site with its versions, files and rows. With a TARGET, it brings back only one
-database, one volume, or one file or directory such as uploads:/2026/photo.jpg. It needs no project file, and also
-brings back what was destroyed.
+const restoreHelp = `The command restores the whole site, with its versions, files and databases. With a TARGET, it
+restores only one database, one volume, or one file or directory, such as uploads:/2026/photo.jpg. It needs no project
+file, and can also restore what you have destroyed.
 
-It takes the newest state that the site had up to -at: a backup, or a point of the bucket's journal, which has one for
-every ten seconds of the last two days. A PostgreSQL database alone goes back to that very second. Without -at, a site or
-a volume gets its newest backup, or its last state if it was destroyed or lost. "waypoint backup list" shows all backups
-with their IDs.
+-at selects the newest backup or recovery point up to that time. The recovery points come from the journal in the
+bucket, which provides point-in-time recovery for the last two days, in steps of ten seconds. If you restore only a
+PostgreSQL database, it is restored to the exact second. Without -at, a site or volume is restored from its newest
+backup, or to its last state if it was destroyed or lost. "waypoint backup list" shows all backups with their IDs.
 
-The command says what it drops, and asks. It first makes a backup of the present state, and ends with the command that
-returns there. Visitors wait while the apps restart, and a failure changes nothing. Where that is not possible, the
-question says so. Single files come back while the apps run.`
+The command shows what will be discarded, and asks for confirmation. It backs up the current state first, and finally
+prints the command that undoes the restore. Requests are paused while the apps restart, and a failed restore changes
+nothing. If one of these safeguards is not possible, the prompt tells you. Single files are restored while the apps
+keep running.`
 
 func restoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	request := &historypb.PlanRequest{}
 	var at string
-	atFlag(f, &at, "go back to this `time`")
+	atFlag(f, &at, "restore the state as of this `time`")
 	f.String(&request.Before, "before", "", f.FromCluster(updateNames),
-		"go back to before the update to this `version`, such as v12 or web/v12, or before the last \"restore\" or \"takeover\"")
+		"restore the state from before the update to this `version`, such as v12 or web/v12, or from before "+
+			`the last "restore" or "takeover" (failover)`)
 	f.String(&request.As, "as", "", complete.PredictNothing,
 		"replace nothing, and restore into a new workspace, database, volume or file with this `name`")
-	f.Bool(&request.Online, "online", "with -as, for a whole workspace: let the apps of the copy reach the outside")
-	f.Bool(&request.Delete, "delete", "for a path: also delete the files there that the backup lacks")
-	f.Bool(&request.Force, "force", "go on although the present state cannot be saved, or a restored app does not start")
-	f.String(&request.Host, "host", "", f.FromCluster(agentHostNames), "for a plain or a lost volume: bring it back on this `host`")
+	f.Bool(&request.Online, "online",
+		"with -as, for a whole workspace: let the copy's apps access the network outside the cluster")
+	f.Bool(&request.Delete, "delete", "for a path: also delete the files there that are not in the backup")
+	f.Bool(&request.Force, "force",
+		"continue even if the current state cannot be backed up, or a restored app does not start")
+	f.String(&request.Host, "host", "", f.FromCluster(agentHostNames),
+		"for a plain or lost volume: restore it on this `host`")
 	f.String(&request.Image, "image", "", complete.PredictAnything,
-		"with -as, for a database: the base `image` of the copy, which gets all saved changes unless you name a time")
+		"with -as, for a database: the base `image` of the copy; the copy gets all saved changes unless you "+
+			"give a time")
 	f.String(&request.From, "from", "", complete.PredictAnything,
-		"with -as, for a database: use the backups at this `location` in its store, such as s3://acme/shop/default/db-01JC...")
+		"with -as, for a database: use the backups at this `location` at its storage provider, such as "+
+			"s3://acme/shop/default/db-01JC...")
 	wholeWorkspaceFlags(f, &request.Newest, &request.StartEmpty, &request.AllowMissingApps)
 	r := &restoreRun{request: request, approval: cli.ApprovalFlag(f), opts: newDatabaseJobFlags(f)}
 	return &cli.Command{
@@ -82,9 +89,10 @@ func restoreCommand() *cli.Command {
 
 // wholeWorkspaceFlags adds the flags with which a workspace comes back although its backup lacks something.
 func wholeWorkspaceFlags(f *cli.Flags, newest, startEmpty, allowMissingApps *bool) {
-	f.Bool(newest, "newest", "give databases all saved changes, although rows may then lack their files")
-	f.Bool(startEmpty, "start-empty", "let apps start without the data that has no backup")
-	f.Bool(allowMissingApps, "allow-missing-apps", "replace the workspace although the backup cannot start all of its apps")
+	f.Bool(newest, "newest", "restore all saved changes of databases, even if some rows then refer to missing files")
+	f.Bool(startEmpty, "start-empty", "let apps start even if some of their data has no backup, without that data")
+	f.Bool(allowMissingApps, "allow-missing-apps",
+		"replace the workspace even if some of its apps cannot be started from the backup")
 }
 
 // parseRestore puts the arguments and -at into the request.

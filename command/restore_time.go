@@ -20,8 +20,9 @@ const restoreTimeLayout = prepare.TimeLayout
 // atFlag adds -at. Its help begins with usage, which says what the command does with the `time`.
 func atFlag(f *cli.Flags, p *string, usage string) {
 	f.String(p, "at", "", complete.PredictAnything,
-		usage+`: "10:30" (the last one), "yesterday 18:00", "2026-03-01 10:30:15", "yesterday" or "2026-03-01" `+
-			`(the day's end) in this machine's time zone, RFC 3339, or "15m" ago; default: the newest`)
+		usage+`: "10:30" (the most recent), "yesterday 18:00", "2026-03-01 10:30:15", "yesterday" or `+
+			`"2026-03-01" (the end of that day) in this machine's time zone, RFC 3339, or "15m" ago; `+
+			"default: the newest")
 }
 
 // parseRestoreTime reads the value of -at for a database.

@@ -14,15 +14,15 @@ func rollbackCommand() *cli.Command {
 	data := dataRollbackFlags(f)
 	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
-		Synopsis: "Go back to the deployment released before",
-		Help: `It releases, for each app of the project (or -app), the newest deployment that was released
-before and is older than the serving one. That deployment still runs, or its containers are started again, with
-the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another
-database than the serving one.
+		Synopsis: "Roll back to the previously released version",
+		Help: `For each app in the project (or only -app), the command releases the previous deployment: the newest
+one that was released before and is older than the one that serves now. A rollback takes seconds, because that
+deployment is either still running or only needs its containers started. It uses the configuration from the project
+file that it was deployed with. The command refuses if the two deployments use different databases.
 
 ` + dataRollbackHelp + `
 
-It does not need the project's directory: select another project with -p.
+You do not need the project's directory: select any project with -p.
 
 ` + operationHelp,
 		Examples: `waypoint rollback

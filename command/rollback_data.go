@@ -16,8 +16,9 @@ import (
 	"waypoint/errs"
 )
 
-const dataRollbackHelp = `It leaves the data as it is. For the files and rows too, use "waypoint restore -before=VERSION". The flag -data
-does the same for the last update or, after several failed ones, for the first of them.`
+const dataRollbackHelp = `A rollback does not change your data. To roll back files and databases too, use "waypoint
+restore -before=VERSION". -data does the same for the last update. If several updates failed in a row, -data rolls
+back to before the first of them.`
 
 // dataRollback has the flags of "waypoint rollback -data".
 type dataRollback struct {
@@ -28,9 +29,9 @@ type dataRollback struct {
 
 func dataRollbackFlags(f *cli.Flags) *dataRollback {
 	r := &dataRollback{}
-	f.Bool(&r.isWanted, "data", "return the data too, and all apps, to the backup from before the last update")
-	f.Bool(&r.lists, "list", "with -data: only list the backups to which it can return")
-	f.String(&r.id, "checkpoint", "", complete.PredictAnything, "with -data: return to the backup with this `ID`")
+	f.Bool(&r.isWanted, "data", "also roll back the data, and all apps, to the backup from before the last update")
+	f.Bool(&r.lists, "list", "with -data: only list the backups that you can roll back to")
+	f.String(&r.id, "checkpoint", "", complete.PredictAnything, "with -data: roll back to the backup with this `ID`")
 	r.approval = cli.ApprovalFlag(f)
 	return r
 }

@@ -22,10 +22,10 @@ func runnerRemoveCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Remove a lost machine from the Docker swarm",
 		Args:     "HOST",
-		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker
-engine manages the swarm removes it, whether it was a manager or a worker, and names the volumes and database
-members that are lost with it. Get its volumes back with "waypoint restore -host=HOST VOLUME", or give them up
-with "waypoint up -volumes-here".
+		Help: `For a machine with "waypoint runner agent -swarm" that does not come back. A runner whose Docker engine
+manages the swarm removes it, whether it was a manager or a worker, and lists the volumes and database members that
+are lost with it. Restore its volumes with "waypoint restore -host=HOST VOLUME", or give them up with "waypoint up
+-volumes-here".
 
 A machine that was removed and comes back after all needs "docker swarm leave --force". Its runner then joins
 the swarm again. "waypoint machine remove" and "waypoint machine replace" include this command.`,

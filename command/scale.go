@@ -22,9 +22,9 @@ func scaleCommand() *cli.Command {
 		Synopsis: "Change the number of instances of apps",
 		Args:     "APP=NUMBER...",
 		Help: `It starts or stops instances of the deployment that serves, and waits until all of them are
-ready. The next deployment has as many instances as the project file says.
+ready. The next deployment has as many instances as the project file sets.
 
-It asks before more instances write to the same volume or directory than the project file says: most databases
+It asks before more instances write to the same volume or directory than the project file sets: most databases
 lose their data by that.
 
 The platform must support it, as "local" does.

@@ -58,7 +58,7 @@ func scheduleRunCommand() *cli.Command {
 		Synopsis: "Run the command of a schedule now",
 		Args:     "NAME",
 		Help: `The run is like one that is due: it has the schedule's timeout and overlap policy, and its result
-counts in "waypoint status". The servers do the work, so it goes on after Ctrl-C.
+counts in "waypoint status". The servers do the work, so it continues after Ctrl-C.
 
 Standard output and standard error are printed together. The exit code is that of the command, or 1 if it could
 not run.`,
@@ -75,7 +75,7 @@ func scheduleLogsCommand() *cli.Command {
 	var sequence uint
 	var follow bool
 	f.Uint(&sequence, "run", 0, "the `number` of the run; default: the newest that has started")
-	f.Bool(&follow, "follow", "keep printing until the run ends")
+	f.Bool(&follow, "follow", "keep printing until the run finishes")
 	f.Alias("f", "follow")
 	conn := cli.ReadFlags(f)
 	run := withSchedule(f, conn, func(ctx context.Context, env *cli.Env, s namedSchedule) error {
@@ -157,7 +157,7 @@ func scheduleStopCommand() *cli.Command {
 		return conn.Show(env, reply, output.Linef("Stopped %s. It runs again when it is due.", s.name))
 	})
 	return &cli.Command{
-		Synopsis: "End the runs of a schedule that wait or run",
+		Synopsis: "Stop the waiting and running runs of a schedule",
 		Args:     "NAME",
 		Help: `A command gets SIGTERM, and SIGKILL after 5s. To turn a schedule off, remove its block and
 run "waypoint up".`,

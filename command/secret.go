@@ -76,8 +76,8 @@ func secretListCommand() *cli.Command {
 	f := cli.NewFlags()
 	return &cli.Command{
 		Synopsis: "List the generated secrets of a workspace",
-		Help: `A variable with "generate" gets its value with the first job in each workspace. This command shows
-no values: "waypoint secret get" does.`,
+		Help: `A variable with "generate" gets its value during the first job in each workspace. This command shows no
+values. To see one, use "waypoint secret get".`,
 		Examples: `waypoint secret list
 			waypoint secret list -workspace=staging -json`,
 		Flags: f,
@@ -132,7 +132,7 @@ func secretGetCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print the value of a generated secret",
 		Args:     "NAME",
-		Help:     `NAME is the name of the variable. This needs the role developer, and the audit log records it.`,
+		Help:     `NAME is the name of the variable. This needs the developer role, and the audit log records it.`,
 		Examples: `waypoint secret get admin_password
 			waypoint secret get -previous -workspace=staging db_password`,
 		Flags:    f,
@@ -173,10 +173,10 @@ func secretRenewCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Let the next job generate new values for secrets",
 		Args:     "NAME...",
-		Help: `Waypoint does not change a password inside an app's data: do that yourself, with the previous
-value, which "waypoint secret get -previous" shows.
+		Help: `Waypoint does not change a password that is stored in an app's data. Change it there yourself.
+"waypoint secret get -previous" shows the old value, which you may need for that.
 
-A secret that is new to a workspace with data also needs this command, once.`,
+If you add a secret to a workspace that already has data, run this command once to have its first value generated.`,
 		Examples: `waypoint secret renew session_key && waypoint up`,
 		Flags:    f,
 		Complete: f.FromCluster(secretNames),
@@ -216,9 +216,9 @@ func secretRenameCommand() *cli.Command {
 		return s.change(ctx, request, fmt.Sprintf("Renamed %s to %s.", args[0], args[1]))
 	}
 	return &cli.Command{
-		Synopsis: "Keep the value of a generated secret under a new name",
+		Synopsis: "Rename a generated secret, and keep its value",
 		Args:     "OLD NEW",
-		Help:     `Run this in each workspace after you have renamed a variable with "generate".`,
+		Help:     `Run this in each workspace after you rename a variable that has "generate".`,
 		Examples: `waypoint secret rename password db_password`,
 		Flags:    f,
 		Complete: f.FromCluster(secretNames),
@@ -242,8 +242,8 @@ func secretDeleteCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Delete generated secrets",
 		Args:     "NAME...",
-		Help: `Running apps keep the values that they have. To replace a value, use "waypoint secret renew". To bring a
-deleted secret back, use "waypoint config revert".`,
+		Help: `Running apps keep the values that they have. To replace a value, use "waypoint secret renew". To
+restore a deleted secret, use "waypoint config revert".`,
 		Examples: `waypoint secret delete old_key`,
 		Flags:    f,
 		Complete: f.FromCluster(secretNames),

@@ -25,10 +25,12 @@ func statusCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Show the status of the apps and databases",
-		Help: filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment
-that runs without the entrypoint, the status comes from its platform. For a cluster of several machines, the last
-line says whether any one of them can go off. A machine that is off or drained comes first, with what has moved,
-what waits for it and what to do. All other problems follow the table, each cause once.`,
+		Help: filterHelp + ` MACHINES shows where an app's connected instances run. If a deployment runs without
+Waypoint's entrypoint, its status comes from its platform.
+
+A machine that is down or drained is shown first, with what has moved off it, what is waiting for it, and what to do.
+All other problems are listed below the table, once per cause. In a cluster of several machines, the last line shows
+whether any one machine can fail.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,

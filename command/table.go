@@ -51,7 +51,7 @@ func synonyms(name string) []string {
 
 func startCommands() cli.Table {
 	return cli.Table{
-		group(headingStart, "machine", "Set up and look after the machines", "waypoint machine list"),
+		group(headingStart, "machine", "Set up and manage the machines", "waypoint machine list"),
 		{Name: "machine init", New: machine.InitCommand},
 		{Name: "machine add", New: machine.AddCommand},
 		{Name: "machine list", New: machine.ListCommand, Aliases: []string{"status"}},
@@ -120,7 +120,7 @@ func appCommands() cli.Table {
 		{Name: "port-forward", Heading: headingRunning, New: portForwardCommand},
 		{Name: "open", Heading: headingRunning, New: openCommand},
 		{Name: "ui", Heading: headingRunning, New: uiCommand},
-		group(headingRunning, "database", "Look after the project's databases", "waypoint database status"),
+		group(headingRunning, "database", "Manage the project's databases", "waypoint database status"),
 		{Name: "database status", New: databaseStatusCommand, Aliases: []string{"list", "ls"}},
 		{Name: "database connect", New: databaseConnectCommand},
 		{Name: "database backup", New: databaseBackupCommand},
@@ -224,7 +224,7 @@ func clusterCommands() cli.Table {
 		{Name: "backup list", New: backupListCommand},
 		{Name: "backup restore", New: backupRestoreCommand, Superseded: true},
 		{Name: "backup password", New: operator.BackupPasswordCommand},
-		group(headingCluster, "notify", "Be told of problems in a chat, by email or a webhook", "waypoint notify list"),
+		group(headingCluster, "notify", "Get notified of problems by chat, email or webhook", "waypoint notify list"),
 		{Name: "notify add", New: notifyAddCommand},
 		{Name: "notify list", New: notifyListCommand},
 		{Name: "notify test", New: notifyTestCommand},

@@ -28,18 +28,19 @@ func uiCommand() *cli.Command {
 	var noOpen, onlyLink bool
 	f.String(&address, "address", "127.0.0.1:0", complete.PredictAnything,
 		"local `address` to listen on; port 0 chooses a free one")
-	f.Bool(&noOpen, "no-open", "only print the link, and open no browser")
-	f.Bool(&onlyLink, "link", "print a link to the servers' own UI, for a browser on another computer")
+	f.Bool(&noOpen, "no-open", "only print the link, without opening a browser")
+	f.Bool(&onlyLink, "link", "print a login link to the UI on the servers, for a browser on another computer")
 	conn := cli.ConnectionFlags(f)
 	return &cli.Command{
 		Synopsis: "Open the web UI",
-		Help: `It opens the web UI in your browser with the rights of the selected context, by a link that works once.
+		Help: `The command opens the web UI in your browser, with a login link that works once. You get the rights of
+the selected context.
 
-The UI is at https://waypoint.DOMAIN/ once that name has a certificate. If this machine cannot reach it there, or
-with -address, the command serves the UI on this machine until Ctrl-C.
+The UI is at https://waypoint.DOMAIN/ once that name has a certificate. If this computer cannot reach that address, or
+if you pass -address, the command serves the UI locally until Ctrl-C.
 
-Each server also has the UI at its HTTPS port, 9702 unless configured otherwise. There you log in with a token,
-by single sign-on, or with -link.`,
+Each server also serves the UI on its HTTPS port, 9702 by default. There you log in with a token, with single sign-on,
+or with the link from -link.`,
 		Examples: `waypoint ui
 			waypoint ui -link
 			waypoint ui -no-open -address=127.0.0.1:8080`,

@@ -28,11 +28,11 @@ func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	f.Bool(&keepFailed, "keep-failed",
 		"do not destroy the new deployment if its instances do not become ready or before_release fails")
 	f.Bool(&volumesHere, "volumes-here",
-		"use the volumes of the machine that deploys, and new, empty ones, although those of the project are missing "+
-			"or on another machine")
-	f.Bool(&force, "force", "deploy also apps that have not changed and have to stop for a new version")
+		"if the project's volumes are missing or on another machine, use the volumes on the deploying "+
+			"machine, or create empty ones")
+	f.Bool(&force, "force", "also deploy unchanged apps that have to stop before a new version can start")
 	f.Bool(&skipStoreCheck, "skip-store-check",
-		"keep new keys and settings of backups without trying their bucket, as when the runner cannot reach it")
+		"save new backup keys and settings without testing their bucket, for example if the runner cannot reach it")
 	switchDatabaseFlag(f, &switchDatabase)
 	var allowMajor []string
 	allowMajorFlag(f, &allowMajor)
@@ -109,7 +109,8 @@ func upCommand() *cli.Command {
 	f := cli.NewFlags()
 	var retain uint
 	var atomic bool
-	f.Bool(&atomic, "atomic", "hold requests and stop all apps meanwhile, so that a failure returns all data and versions")
+	f.Bool(&atomic, "atomic",
+		"pause requests and stop all apps during the deployment, so that a failure rolls back all data and versions")
 	retainFlag(f, &retain)
 	addDeployFlags := deployFlags(f)
 	opts := newProjectJobFlags(f).withShareDataFlag(f).withRehearseFlag(f).withImageQuestion(f)
@@ -150,11 +151,11 @@ func checkServersKnowAtomic(ctx context.Context, cc cli.Conn, spec *jobpb.Spec) 
 }
 
 // readyHelp describes when a deployment succeeds.
-const readyHelp = `A new version gets traffic only when all of its instances are ready. Otherwise the command
-prints why, destroys the new version, and exits with 1; the old one continues to serve.
+const readyHelp = `A new version gets traffic only when all of its instances are ready. If they do not become ready,
+the command prints why, destroys the new version, and exits with code 1. The old version keeps serving.
 
-An app that must stop before its new version can start, because both use a volume or a fixed port, is left alone
-if its image, configuration and settings have not changed. With -force it is deployed anyway.`
+Some apps must stop before their new version can start, because both versions use the same volume or fixed port. Such
+an app is skipped if its image, configuration and settings have not changed. -force deploys it anyway.`
 
 func buildCommand() *cli.Command {
 	f := cli.NewFlags()

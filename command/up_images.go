@@ -12,19 +12,21 @@ import (
 	"waypoint/command/cli"
 )
 
-const imagesHelp = `If the tag of an image has moved to another build, the command says so. On a terminal it
-asks first, unless the app has a pull_policy. It refuses another major version of a known database on existing files.
-It also warns and asks before it replaces a container that has data outside of its volumes, and before it
-removes a login, a password or a list of allowed networks.`
+const imagesHelp = `If an image's tag now points to another build, the command tells you. On a terminal, it asks
+before it deploys that build, unless the app has a pull_policy. It refuses to start another major version of a known
+database on existing files. It also warns and asks before it replaces a container that has data outside its volumes,
+and before it removes a login, a password or a list of allowed networks from an app.`
 
 // checkFlags adds the flags about the checks of a new version. It returns a function that adds their values to a job.
 func checkFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	var maxStart time.Duration
 	var skipChecks bool
 	f.Duration(&maxStart, "max-start", 0,
-		"wait at most this `duration` for a new version that starts or migrates, instead of the app's max_start or 6h")
+		"wait at most this `duration` for a new version that is still starting or migrating; default: the "+
+			"app's max_start, or 6h")
 	f.Bool(&skipChecks, "skip-checks",
-		"accept a new version although its image has moved a VOLUME, fails its HEALTHCHECK, or answers paths worse")
+		"accept a new version even if its image has moved a VOLUME, its HEALTHCHECK fails, or paths return a "+
+			"worse status")
 	return func(spec *jobpb.Spec) error {
 		spec.SkipChecks = skipChecks
 		if !f.IsSet("max-start") {
@@ -46,7 +48,8 @@ func allowMajorFlag(f *cli.Flags, p *[]string) {
 // withImageQuestion makes a command ask before it deploys a tag that has moved. It returns its receiver.
 func (opts *jobFlags) withImageQuestion(f *cli.Flags) *jobFlags {
 	opts.approval = &cli.Approval{}
-	f.Bool(&opts.approval.Given, "auto-approve", "do not ask on a terminal about moved images, removed guards, or data outside of volumes")
+	f.Bool(&opts.approval.Given, "auto-approve",
+		"do not ask about tags that point to another build, removed access restrictions, or data outside volumes")
 	f.Alias("yes", "auto-approve")
 	return opts
 }

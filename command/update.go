@@ -19,21 +19,25 @@ import (
 	"waypoint/internal/cron"
 )
 
-const updateHelp = `It deploys the apps whose tags have moved, with the settings that they have now, and runs their migrations.
-It needs no project file, and edits none. The update is atomic: visitors wait meanwhile, and after a failure all versions
-and data are as before. If no tag has moved, nothing stops. An update also fails if an image's HEALTHCHECK no longer
-passes, if recently visited paths get a worse status, or if a VOLUME has moved away from the data.
+const updateHelp = `The command deploys the apps whose image tags now point to a newer build, and runs their
+migrations. The apps keep their current settings. No project file is needed or edited. If no tag has changed, nothing
+stops.
 
-With -follow=patch, an app at 1.2.3 gets 1.2.4, and with -follow=minor also 1.3.0. No app gets another major version,
-or another format of a database's files. Images that share a version move together. A later "waypoint up" keeps the
-newer tag until you change the tag in the project file.
+The update is atomic: requests are paused while it runs, and a failure rolls back all versions and data. An update
+also fails if an image's HEALTHCHECK no longer passes, if recently visited paths return a worse status, or if an
+image's VOLUME no longer matches where the data is mounted.
 
-An app whose registry does not answer stays as it is. The others are updated, and the exit code is 1.
+With -follow=patch, an app at 1.2.3 moves to 1.2.4. With -follow=minor, it can also move to 1.3.0. The major version
+and a database's file format never change. Images that share a version are updated together. A later "waypoint up"
+keeps the newer tag until you change the tag in the project file.
 
-Afterward the members of database blocks whose tags have moved restart one at a time. That is not reverted.
+If an app's registry is unreachable, that app is skipped. The other apps are updated, and the exit code is 1.
 
-A weekly update is rehearsed first where there is room. It skips those blocks, and builds that have failed or were
-rolled back. Its result is notified.`
+If the image of a database block has a newer build, its members restart one at a time after the apps are updated. This
+step is never rolled back.
+
+A weekly update is rehearsed first if there is enough space. It skips database blocks, and builds that failed before
+or were rolled back. You get a notification with the result.`
 
 func updateCommand() *cli.Command {
 	f := cli.NewFlags()
@@ -42,10 +46,12 @@ func updateCommand() *cli.Command {
 	var allowMajor []string
 	var retain uint
 	f.String(&weekly, "weekly", "", complete.PredictSet("off"),
-		"update nothing now, but every week at this `time`, such as \"sun 03:00 Europe/Berlin\"; \"off\" ends that")
-	f.Duration(&minAge, "min-age", outdatedpb.DefaultMinAge, "with -weekly: take only builds that have been known for this `duration`")
+		"instead of updating now, update every week at this `time`, such as \"sun 03:00 Europe/Berlin\"; \"off\" "+
+			"turns that off")
+	f.Duration(&minAge, "min-age", outdatedpb.DefaultMinAge,
+		"with -weekly: install only builds that the cluster has known for this `duration`")
 	f.String(&follow, "follow", "", complete.PredictSet(outdatedpb.FollowPatch, outdatedpb.FollowMinor, outdatedpb.FollowNone),
-		"also take newer tags of this `kind`: patch, minor or none; default: that of the weekly update")
+		"also update to newer tags of this `kind`: patch, minor or none; default: the weekly update's setting")
 	allowMajorFlag(f, &allowMajor)
 	checks := checkFlags(f)
 	retainFlag(f, &retain)

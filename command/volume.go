@@ -58,9 +58,9 @@ func volumePasswordCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print the password of a volume's backups",
 		Args:     "VOLUME",
-		Help: `Backups are encrypted with it, and cannot be read without it. Keep it outside of the cluster:
-if the cluster or the project is gone, set it as "password" in the backup block, or give it to restic. The
-repository is printed to standard error.`,
+		Help: `The volume's backups are encrypted with this password, and cannot be read without it. Store it outside
+the cluster. If you lose the cluster or the project, set it as "password" in the backup block, or give it to restic.
+The repository's location is printed to standard error.`,
 		Examples: `waypoint volume password uploads >uploads.password`,
 		Flags:    f,
 		Complete: f.FromCluster(volumeNames),

@@ -25,21 +25,24 @@ func volumeMoveCommand() *cli.Command {
 	request := &copiespb.MoveRequest{}
 	scope := cli.ProjectScopeFlags(f)
 	f.String(&request.To, "to", "", f.FromCluster(machineNames),
-		"the `host` that writes next; default: the cluster chooses")
-	f.Bool(&request.AcceptLoss, "accept-loss", "take a copy that may lack confirmed writes, because the writer is lost")
+		"the `host` that becomes the volume's primary machine; default: the cluster chooses")
+	f.Bool(&request.AcceptLoss, "accept-loss",
+		"if the primary machine is lost, use a copy even if it may be missing confirmed writes")
 	var noApps bool
-	f.Bool(&noApps, "no-apps", "wait only for the volume, because its apps must be deployed again")
+	f.Bool(&noApps, "no-apps",
+		"wait only for the volume, not for its apps; use this if the apps must be deployed again")
 	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Move a volume and its apps to another machine",
 		Args:     "VOLUME",
-		Help: `It is for volumes with copies. The apps stop, the last changes are copied, and the apps start on the
-other machine. Nothing is lost, and requests wait meanwhile. All volumes of the workspace that are written on the
-same machine move together, except for those that no app mounts, and those of other apps that cannot move.
+		Help: `This command moves replicated volumes. The apps stop, the last changes are replicated, and the apps
+start on the other machine. Requests are paused meanwhile, and nothing is lost. The workspace's other volumes with the
+same primary machine move too, except for volumes that no app mounts and volumes of other apps that cannot move.
 
-If the volume's machine is lost, the cluster moves the volume by itself, unless no copy is known to have every
-confirmed write. In that case, -accept-loss takes the newest copy that answers. It first says what is lost, and asks.
+If the primary machine is lost, the volume fails over automatically, provided that a copy is known to have every
+confirmed write. If there is no such copy, -accept-loss uses the newest reachable copy. The command first shows what
+will be lost, and asks for confirmation.
 
 ` + handoverHelp,
 		Examples: `waypoint volume move uploads -to=n2
@@ -115,20 +118,20 @@ func volumeRemoveCommand() *cli.Command {
 	var confirmed string
 	scope := cli.ProjectScopeFlags(f)
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
-		"the volume's `name` again, instead of the question; required without a terminal")
+		"confirm with the volume's `name` instead of at the prompt; required without a terminal")
 	last := lastBackupFlag(f, &jobFlags{scope: scope, log: cli.JobLogFlags(f)})
 	conn := cli.CallFlags(f)
 	last.opts.conn = conn
 	return &cli.Command{
 		Synopsis: "Delete a volume with all of its copies",
 		Args:     "VOLUME",
-		Help: `It asks for the volume's name. If the cluster has a bucket, it makes a last backup. Then it deletes the
-volume's files and its backups on all machines. A machine that is off deletes its copy when it returns. Backups in a
-bucket stay. It refuses while a deployment mounts the volume. While the project file has the volume, "waypoint up"
-creates an empty one again.
+		Help: `The command asks you to type the volume's name. If the cluster has a bucket, it makes a final backup.
+It then deletes the volume's files and backups on all machines. A machine that is down deletes its copy when it
+returns. Backups in a bucket are kept. You cannot delete a volume that a deployment mounts. Remove the volume from the
+project file too, or "waypoint up" creates an empty one again.
 
-VOLUME is a name, or the ID that "waypoint volume list" gives for a volume of a destroyed project. To delete a
-plain volume, run "docker volume rm" on its machine.`,
+VOLUME is a name. For a volume of a destroyed project, use the ID from "waypoint volume list". To delete a plain (not
+replicated) volume, run "docker volume rm" on its machine.`,
 		Examples: `waypoint volume remove cache
 			waypoint volume remove -project=shop -confirm=cache cache`,
 		Flags:    f,

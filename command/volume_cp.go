@@ -32,26 +32,28 @@ func volumeCpCommand() *cli.Command {
 	t.addAt(f)
 	var owner string
 	f.String(&owner, "owner", "", complete.PredictAnything,
-		"give the uploaded files to `UID:GID`; "+`"keep" keeps the numeric owners of the source`)
-	f.Bool(&t.replaces, "replace", "replace all files of the volume by those of a directory or a tar stream")
+		"make `UID:GID` the owner of the uploaded files; \"keep\" keeps the numeric owners of the source")
+	f.Bool(&t.replaces, "replace", "replace all files in the volume with the files of a directory or a tar stream")
 	approve := cli.ApprovalFlag(f)
 	t.jobFlags = newVolumeJobFlags(f)
 	t.conn.Bulk = true
 	return &cli.Command{
 		Synopsis: "Copy files to or from a volume",
 		Args:     "SOURCE TARGET",
-		Help: `One argument is VOLUME:PATH. The other is a path on this machine, or "-" for a tar stream. As with "cp -a",
-the source goes inside a target that is a directory or ends with a slash, and DIR/. stands for the files of DIR.
-Modes, times and links are kept. An uploaded file gets the owner of the file that it replaces, or else that of its
-directory. Where those belong to root, as in a new volume, numeric owners are kept. A download keeps owners only for
-root, and drops the setuid and setgid bits of files.
+		Help: `One argument is VOLUME:PATH. The other is a path on this machine, or "-" for a tar stream. As with
+"cp -a", if the target is a directory or ends with a slash, the source is copied into it, and DIR/. means the files in
+DIR. Modes, times and links are preserved.
 
-Files with the same name are overwritten while the apps run, unless they have the same size and time. A file that an
-app has open for writing is refused. After a break, the same command continues where it has stopped. An upload to a
-volume with copies ends when a copy has it.
+An uploaded file gets the owner of the file that it replaces, or else the owner of its directory. If that owner is
+root, as in a new volume, the file keeps its numeric owner instead. A download preserves owners only if you are root,
+and clears the setuid and setgid bits of files.
 
-With -replace, the files are uploaded first. Then the volume's apps stop, its present files are kept, and the
-apps start with the new files. The command says how to get the earlier files back.
+Existing files are overwritten while the apps run, unless their size and time already match. The command refuses a
+file that an app has open for writing. If the command is interrupted, run it again to continue. An upload to a
+replicated volume finishes only after a second machine has stored the data.
+
+With -replace, the files are uploaded first. Then the volume's apps stop, its current files are saved, and the apps
+start with the new files. The command prints how to restore the earlier files.
 
 ` + volumeFilesHelp,
 		Examples: `waypoint volume cp photo.jpg uploads:/2026/

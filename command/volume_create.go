@@ -13,8 +13,9 @@ func volumeCreateCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Create empty volumes, to fill them before apps start",
 		Args:     "VOLUME...",
-		Help: `It creates volumes with copies, and leaves existing ones as they are. Fill them with "waypoint volume cp",
-and then run "waypoint up". Use the names in the project file; a directory such as ./uploads is dir-uploads.`,
+		Help: `The command creates replicated volumes, and does not change existing ones. Fill them with "waypoint
+volume cp", and then run "waypoint up". Use the names from the project file. The volume for a directory such as
+./uploads is called dir-uploads.`,
 		Examples: `waypoint volume create db dir-uploads`,
 		Flags:    f,
 		Signals:  true,

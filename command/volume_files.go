@@ -26,8 +26,8 @@ import (
 	"waypoint/internal/filetree"
 )
 
-const volumeFilesHelp = `It needs no running app, but a runner on the volume's machine: "waypoint runner agent", or this command
-when you run it there.`
+const volumeFilesHelp = `No app needs to be running, but the volume's machine needs a runner. Either "waypoint runner
+agent" runs there, or you run this command on that machine.`
 
 // filesFlags holds the flags of the commands about the files of a volume.
 type filesFlags struct {
@@ -109,15 +109,15 @@ func volumeLsCommand() *cli.Command {
 	opts := &filesFlags{jobFlags: &jobFlags{scope: list.scope}}
 	opts.addAt(f)
 	var recursive bool
-	f.Bool(&recursive, "recursive", "list the files of all directories below the path too")
+	f.Bool(&recursive, "recursive", "also list the files in all subdirectories")
 	opts.log = cli.JobLogFlags(f)
 	list.conn = cli.ReadFlags(f)
 	opts.conn = list.conn
 	return &cli.Command{
 		Synopsis: "List the files of a volume",
 		Args:     "[VOLUME[:PATH]]",
-		Help: `It prints the mode, the owner, the size in bytes, the time of the last change, and the name of each file.
-Without an argument, it is the same as "waypoint volume list".
+		Help: `The list shows each file's mode, owner, size in bytes, modification time and name. Without an argument,
+the command is the same as "waypoint volume list".
 
 ` + volumeFilesHelp,
 		Examples: `waypoint volume ls uploads

@@ -27,7 +27,7 @@ const (
 	handoverCallLimit = 10 * time.Second
 )
 
-const handoverHelp = `The cluster does the work, and goes on if the command is interrupted. The command returns when
+const handoverHelp = `The cluster does the work, and continues if the command is interrupted. The command waits until
 the apps are ready again. Without -timeout, it waits up to 10 minutes.`
 
 // handovers starts and follows the handovers of the volumes of one workspace.

@@ -18,8 +18,8 @@ import (
 	"waypoint/errs"
 )
 
-const volumeJobHelp = `The job runs on "waypoint runner agent" on the volume's machine, where Ctrl-C leaves it
-running. Without such a runner, run this command on that machine.`
+const volumeJobHelp = `The job runs on the runner ("waypoint runner agent") of the volume's machine, and continues
+after Ctrl-C. If that machine has no runner, run this command there.`
 
 // newVolumeJobFlags adds the flags of commands that submit jobs about volumes.
 func newVolumeJobFlags(f *cli.Flags) *jobFlags {
@@ -29,13 +29,14 @@ func newVolumeJobFlags(f *cli.Flags) *jobFlags {
 func volumeBackupCommand() *cli.Command {
 	f := cli.NewFlags()
 	var test bool
-	f.Bool(&test, "test", "then restore the backup into a scratch volume and check it, as the weekly test does")
+	f.Bool(&test, "test", "afterward, restore the backup into a temporary volume and check it, as the weekly test does")
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up volumes now",
 		Args:     "[VOLUME...]",
-		Help: `A volume with a backup block goes where that block says. Any other is saved in the cluster's bucket,
-together with its whole workspace. The default is all volumes that have backups. Their apps keep running.
+		Help: `A volume with a backup block is backed up to the location in that block. Any other volume is backed up
+to the cluster's bucket, together with its whole workspace. By default, the command backs up all volumes that have
+backups. Their apps keep running.
 
 ` + volumeJobHelp,
 		Examples: `waypoint volume backup
@@ -73,11 +74,12 @@ together with its whole workspace. The default is all volumes that have backups.
 func volumeRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at, host, before string
-	atFlag(f, &at, "use the last backup until this `time`")
+	atFlag(f, &at, "use the last backup made up to this `time`")
 	f.String(&host, "host", "", f.FromCluster(agentHostNames),
-		"move the volume to this `host`, as when its machine is lost")
+		"move the volume to this `host`, for example if its machine is lost")
 	f.String(&before, "before", "", f.FromCluster(snapshotNames),
-		"use the backup on the machines from before this `version`, or before the last \"restore\" or \"takeover\"")
+		"use the backup on the machines from before this `version`, or from before the last \"restore\" or "+
+			`"takeover" (failover)`)
 	approve := cli.ApprovalFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
@@ -85,18 +87,18 @@ func volumeRestoreCommand() *cli.Command {
 		Args:     "VOLUME...",
 		Help: `"waypoint restore VOLUME" does this too, and changes nothing if it fails.
 
-The backup is downloaded and verified first. Then the apps with the volume stop, its files are
-copied to a new Docker volume and replaced, and the apps start again. Remove that copy with "docker volume rm"
-when you no longer need it. The present files of a volume with copies become a backup on the machines instead.
+The backup is downloaded and verified first. Then the volume's apps stop, its current files are copied to a new Docker
+volume, the backup replaces them, and the apps start again. Remove that Docker volume with "docker volume rm" when you
+no longer need it. For a replicated volume, the current files are saved as a backup on the machines instead.
 
-With -host, apps in a swarm follow a plain volume to that machine once all of their volumes are there; others need
-"waypoint up". The old machine keeps its files.
+With -host, a plain volume is restored on that machine. Apps in a swarm move there once all of their volumes are
+there. Other apps need "waypoint up". The old machine keeps its files.
 
 ` + volumeJobHelp + `
 
-With -before, a volume with copies goes back within seconds to its backup from before a deployment, such as v12
-or web/v12. Its apps restart in their present versions. Its present files become a backup too, to which
--before=restore returns. "waypoint backup list" shows the backups.`,
+With -before, a replicated volume is restored within seconds to its backup from before a deployment, such as v12 or
+web/v12. Its apps restart in their current versions. Its current files are saved as a backup too, which you can
+restore with -before=restore. "waypoint backup list" shows the backups.`,
 		Examples: `waypoint volume restore uploads
 			waypoint volume restore -at="2026-03-01 10:30" uploads
 			waypoint volume restore -host=n2 uploads

@@ -24,12 +24,12 @@ func volumeListCommand() *cli.Command {
 	list.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List volumes, their copies and their backups",
-		Help: filterHelp + ` HOST is the machine that writes to the volume. COPIES are the other machines that
-keep it, which are up to date unless the list says otherwise. BACKUP is the age of the newest backup, and TESTED
-that of the last restore test. SIZE is that of the volume's files; for a plain volume, of those in the newest
-backup. Volumes that need attention are marked with "!" and explained below the table.
+		Help: filterHelp + ` HOST is the volume's primary machine. COPIES are the other machines that store the
+volume. They are up to date unless the list shows otherwise. BACKUP is the age of the newest backup, and TESTED is the
+age of the last restore test. SIZE is the size of the volume's files. For a plain (not replicated) volume, it is their
+size in the newest backup. Volumes that need attention are marked with "!" and explained below the table.
 
-The list includes the volumes with copies that destroyed projects have left.`,
+The list includes replicated volumes that remain from destroyed projects.`,
 		Examples: `waypoint volume list
 			waypoint volume list -workspace=staging -json`,
 		Flags: f,

@@ -35,13 +35,14 @@ func volumeSnapshotsCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List the snapshots of a volume",
 		Args:     "VOLUME",
-		Help: `A volume with copies gets a snapshot before each update of its workspace, and before each restore.
-When a copy takes over from a lost machine, its last states before the newest one become snapshots too.
-The last few are kept, and the list begins with the newest. "waypoint restore ID VOLUME" goes back to one.
+		Help: `A replicated volume gets a snapshot before each update of its workspace, and before each restore. After
+a failover, the last few states before the newest one also become snapshots. Only the most recent snapshots are kept,
+and the newest is listed first. "waypoint restore ID VOLUME" restores one.
 
-HOLDS is the room of the snapshot's data that the present files no longer have. FREES is the part of it that no other
-snapshot has, which "waypoint volume delete-snapshot" frees. Both appear once the writer has measured them, and can be
-some minutes old. Below the list are the last snapshots that were deleted because a store was filling up.`,
+HOLDS is the disk space used by data that is in the snapshot but no longer in the current files. FREES is the part of
+that space that no other snapshot shares, which "waypoint volume delete-snapshot" frees. Both appear once the primary
+machine has measured them, and can be a few minutes old. Below the list, you see the snapshots that were recently
+deleted because volume storage was filling up.`,
 		Examples: `waypoint volume snapshots uploads`,
 		Flags:    f,
 		Complete: f.FromCluster(copiesNames),

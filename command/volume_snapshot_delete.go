@@ -24,11 +24,13 @@ func volumeDeleteSnapshotCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Delete snapshots of a volume",
 		Args:     "VOLUME SNAPSHOT...",
-		Help: `It asks, and then deletes the snapshots on all machines of the volume. The present files, forks and backups
-stay. It deletes nothing if a running deployment, fork or restore needs one of the snapshots.
+		Help: `The command asks for confirmation, and then deletes the snapshots on all of the volume's machines. The
+current files, forks and backups are not affected. Nothing is deleted if a running deployment, fork or restore needs
+one of the snapshots.
 
-SNAPSHOT is an ID from "waypoint volume snapshots", or a value of the column BEFORE that only one snapshot has. The ID of a
-recent backup in the bucket names the snapshot that the machines keep to restore it faster.`,
+SNAPSHOT is an ID from "waypoint volume snapshots", or a value in the BEFORE column that only one snapshot has. You
+can also pass the ID of a recent backup in the bucket. That selects the snapshot that the machines keep to restore
+this backup faster.`,
 		Examples: `waypoint volume delete-snapshot uploads web/v12
 			waypoint volume delete-snapshot -auto-approve uploads v10 v11`,
 		Flags:    f,

@@ -26,7 +26,8 @@ func workspaceListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List workspaces",
-		Help:     `The first operation in a workspace creates it: "waypoint up -workspace=staging".`,
+		Help: `A workspace is created the first time you use it, for example with "waypoint up
+-workspace=staging".`,
 		Examples: `waypoint workspace list -project=hello`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -104,19 +105,20 @@ func workspaceDestroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var confirmed string
 	var force bool
-	f.Bool(&force, "force", "go on without machines that are not connected; what they have of the workspace stays there")
+	f.Bool(&force, "force", "skip the machines that are not connected; the workspace's data on them is not deleted")
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
-		"the workspace's `name` again, instead of the question; required without a terminal")
+		"confirm with the workspace's `name` instead of at the prompt; required without a terminal")
 	opts := newWorkspaceJobFlags(f)
 	last := lastBackupFlag(f, opts)
 	return &cli.Command{
 		Synopsis: "Destroy a workspace and its data",
 		Args:     "NAME",
-		Help: `It lists what the workspace has, and asks for its name. If the cluster has a bucket, it makes a last backup.
-Then it cancels the workspace's jobs, and deletes its apps, databases, volumes, images, hostnames, variables, secrets and
-records. Backups in a bucket stay, and so do forks of the workspace.
+		Help: `The command lists what the workspace contains, and asks you to type its name. If the cluster has a
+bucket, it makes a final backup. It then cancels the workspace's jobs, and deletes its apps, databases, volumes,
+images, hostnames, variables, secrets and records. Backups in a bucket and forks of the workspace are kept.
 
-It fails while a machine is off. Repeat the command when that machine is back, or add -force if it is lost.`,
+The command fails while a machine is down. Run it again when that machine is back, or add -force if the machine is
+lost.`,
 		Examples: `waypoint workspace destroy rehearsal
 			waypoint workspace destroy rehearsal -confirm=rehearsal`,
 		Flags:    f,

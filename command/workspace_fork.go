@@ -17,7 +17,7 @@ func workspaceForkCommand() *cli.Command {
 	f := cli.NewFlags()
 	var at string
 	var dataOnly bool
-	atFlag(f, &at, "copy the data of this `time` from the backups")
+	atFlag(f, &at, "copy the data from the backups, as of this `time`")
 	f.Bool(&dataOnly, "data-only", "deploy no apps; this needs no project file")
 	opts := newWorkspaceJobFlags(f)
 	opts.addVariableFlags(f)
@@ -25,14 +25,15 @@ func workspaceForkCommand() *cli.Command {
 		Synopsis: "Copy a workspace with its data",
 		Args:     "FROM NEW",
 		Help: `NEW gets copies of the databases, volumes, variables and generated secrets of FROM. A second job then
-deploys the artifacts that serve in FROM, as the project file describes, without building them. FROM keeps serving.
+deploys the builds that currently serve in FROM, with the settings in the project file. Nothing is rebuilt, and FROM
+keeps serving.
 
-A fork is for trying things: its databases have one member, nothing has backups, it has no domains or ports of
-its own, and its schedules run only by hand. It writes to no file of a machine, and gets no login to a database
-outside of the cluster. Its apps have the same keys to other outside services as those of FROM, unless you set
-other values for NEW first. The jobs name what they copy, withhold and change.
+A fork is for experiments. Its databases have one member, and its schedules run only when you start them. It has no
+backups, and no domains or ports of its own. It cannot write to files on the host machines, and gets no credentials
+for databases outside the cluster. Its apps do get FROM's keys for other outside services, unless you first set other
+values for NEW. The jobs list what they copy, withhold and change.
 
-NEW must have nothing but variables. If the command is interrupted while it copies, repeat it.`,
+NEW must be empty, except for variables. If the command is interrupted while it copies, run it again.`,
 		Examples: `waypoint workspace fork default rehearsal
 			waypoint workspace fork default yesterday -at=24h -data-only`,
 		Flags:    f,

@@ -14,7 +14,9 @@ type Approval struct {
 // ApprovalFlag adds -auto-approve and its alias -yes, which answer the command's question with yes.
 func ApprovalFlag(f *Flags) *Approval {
 	a := &Approval{}
-	f.Bool(&a.Given, "auto-approve", "answer the command's question with yes; without a terminal, a question fails")
+	f.Bool(&a.Given, "auto-approve",
+		"skip the confirmation prompt; without a terminal, a command that needs confirmation fails unless you "+
+			"pass this flag")
 	f.Alias("yes", "auto-approve")
 	return a
 }

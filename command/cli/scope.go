@@ -86,8 +86,8 @@ func AppScopeFlags(f *Flags) *Scope {
 
 func projectFlag(f *Flags, p *string) {
 	f.String(p, "project", "", namesOrDirs{CompleteProjects(f)},
-		"the `project`: a name, or a path (with a slash) to its directory or file; "+
-			"default: the nearest waypoint.hcl in this directory or its parents, or else Compose file")
+		"the `project`: a name, or a path (with a slash) to its directory or file; default: the nearest "+
+			"waypoint.hcl in this directory or its parents, or else the nearest Compose file")
 	f.Alias("p", "project")
 }
 

@@ -42,7 +42,7 @@ func newMachineSettings() *machineSettings {
 	s.String(&s.dataDir, "data-dir", "/var/lib/waypoint-machine", complete.PredictDirs("*"),
 		"`directory` for the machine's keys and the last configuration of its network")
 	s.String(&s.volumeDir, "volume-dir", "", complete.PredictDirs("*"),
-		"`directory` on btrfs for volumes with copies; default: a file system in a file, in "+defaultStoreDir)
+		"`directory` on btrfs for replicated volumes; default: a file system in a file, in "+defaultStoreDir)
 	s.Bool(&s.shutdown, "shutdown",
 		"instead of running the service: if the machine is shutting down, have it drained, and wait for at most 90s")
 	s.log = cli.LogFlags(s.Flags, "info")
@@ -64,13 +64,13 @@ func (s *machineSettings) load(env *cli.Env) (*machineSettings, error) {
 func MachineAgentCommand() *cli.Command {
 	given := newMachineSettings()
 	return &cli.Command{
-		Synopsis: "Run the service that keeps a machine's network and volumes",
-		Help: `It keeps the WireGuard mesh between the machines, closes the swarm's ports to everybody else, keeps
-volumes with copies, reports facts about this machine, and reboots the machine once "waypoint machine reboot" has
-drained it. It needs Linux, root, the program nft and the token of this machine. Copies need btrfs and rsync.
+		Synopsis: "Run the service that manages a machine's network and volumes",
+		Help: `It manages the WireGuard mesh between the machines, closes the swarm's ports to everybody else,
+replicates volumes, reports facts about this machine, and reboots the machine once "waypoint machine reboot" has
+drained it. It needs Linux, root, the program nft and the token of this machine. Replication needs btrfs and rsync.
 
 "waypoint machine init" and "waypoint machine add" start it as the unit waypoint-machine, with the settings in
-/etc/waypoint/machine.env. It starts from the configuration that it has kept on disk, so the mesh returns without a
+/etc/waypoint/machine.env. It starts from the configuration that it has stored on disk, so the mesh returns without a
 server. When it stops, the firewall rules, the mesh's interface and the mounted volumes stay.
 
 ` + settingsHelp,

@@ -51,11 +51,11 @@ func urlFlags(f *cli.Flags, cfg *agent.Config) {
 		"`host:port` to listen on for the URLs of apps, or off"+remembered+"port "+agent.DefaultURLPort+
 			" of the host in -addr, if it is free")
 	f.String(&cfg.URL.HTTPAddr, "url-http-addr", "", complete.PredictSet(agent.PortOff),
-		"`host:port` to listen on for URLs without TLS: it redirects to HTTPS and answers ACME servers, "+
+		"`host:port` to listen on for URLs without TLS: it redirects to HTTPS and responds to ACME servers, "+
 			"which use port 80; or off"+remembered+"off")
 	f.String(&cfg.URL.Proxies, "url-proxies", "", complete.PredictSet(agent.PortOff),
-		"`networks` of load balancers in front of -url-addr, which say who the client is (PROXY protocol or "+
-			"X-Forwarded-For), with commas between them; or off"+remembered+"off")
+		"`networks` of load balancers in front of -url-addr, which report the client's address (PROXY "+
+			"protocol or X-Forwarded-For), with commas between them; or off"+remembered+"off")
 	f.String(&cfg.URL.DNSAddr, "dns-addr", "", complete.PredictSet(agent.PortOff),
 		"`host:port` to listen on for DNS queries about the domain of apps, UDP and TCP; "+
 			"resolvers use port 53; or off"+remembered+"off")
@@ -68,10 +68,11 @@ func urlFlags(f *cli.Flags, cfg *agent.Config) {
 func dnsProviderFlags(f *cli.Flags, s *provider.Settings) {
 	f.String(&s.Provider, "dns-provider", "",
 		complete.PredictOr(complete.PredictSet(provider.Cloudflare), complete.PredictFiles("*")),
-		"keep the addresses of the servers that are up at this DNS `provider`: cloudflare, or the absolute path of a program")
+		"publish the addresses of the servers that are up at this DNS `provider`: cloudflare, or the absolute "+
+			"path of a program")
 	f.String(&s.Token, "dns-token", "", complete.PredictAnything, "API `token` for -dns-provider; @file reads it from a file")
 	f.String(&s.Names, "dns-names", "", complete.PredictAnything,
-		"`names` to keep at -dns-provider, with commas between them, like example.com,*.apps.example.com")
+		"`names` to manage at -dns-provider, with commas between them, like example.com,*.apps.example.com")
 }
 
 // auditFlags adds the settings of the audit log.
@@ -99,7 +100,7 @@ func raftFlags(f *cli.Flags, cfg *agent.Config) {
 		"accept no new objects while the state of the cluster has more than this `size`: MiB, or like 1GB; "+
 			"the same on all servers")
 	f.Uint(&cfg.TokenCalls, "token-calls", agent.DefaultTokenCalls,
-		"answer this `number` of calls per second for each token, and a fifth at the same time")
+		"accept this `number` of calls per second from each token, and a fifth as many open calls")
 }
 
 // firstStartFlags adds the settings that say how a node with an empty data directory gets its cluster.

@@ -17,10 +17,10 @@ import (
 	"waypoint/command/output"
 )
 
-const serverRecoverHelp = `Use it if most servers are lost for good: the others then cannot elect a leader, and
-refuse all writes. The command shows what the stopped node in -data-dir has, asks, and makes a new cluster of
-this one node with all of it. The cluster keeps its id, certificate authority, tokens and secrets, so
-applications, runners and saved contexts reconnect.
+const serverRecoverHelp = `Use it if most servers are lost permanently: the others then cannot elect a leader, and
+refuse all writes. The command shows what the stopped node in -data-dir has, asks, and makes a new cluster of this one
+node with all of it. The cluster keeps its id, certificate authority, tokens and secrets, so applications, runners and
+saved contexts reconnect.
 
 Changes that only the lost servers have are lost. The newest changes that this node has may never have been
 confirmed to a client: the command lists them, and they take effect.

@@ -16,11 +16,11 @@ func AddCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Add machines to the cluster",
 		Args:     "[USER@]HOST...",
-		Help: `It checks, sets up and tries each machine as "waypoint machine init" does. A machine gets a server while the
-cluster has fewer servers than it should, and is otherwise a worker, which runs only apps and builds. The cluster then
-gives the machine its share of the instances.
+		Help: `The command checks, sets up and tests each machine, as "waypoint machine init" does. While the cluster
+has fewer servers than it should have, a new machine gets a server. Otherwise it becomes a worker, which only runs
+apps and builds. The cluster then moves a share of the app instances to the new machine.
 
-After an interrupt or a failure, the same command goes on.`,
+If the command fails or is interrupted, run it again to continue.`,
 		Examples: `waypoint machine add ubuntu@d
 			waypoint machine add root@d root@e -plan`,
 		Flags: f,

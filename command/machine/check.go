@@ -35,30 +35,31 @@ func CheckCommand() *cli.Command {
 	f := cli.NewFlags()
 	o := &checkOptions{}
 	f.String(&o.resolver, "resolver", "", complete.PredictAnything,
-		"IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
-	f.Bool(&o.trial, "trial", "let each machine build, run a container, copy a write and call the others")
-	f.Bool(&o.drill, "drill", "drain and resume each machine, while asking the URLs of all apps")
+		"IP `address` of the DNS resolver to query, with a port unless it is 53; default: those in /etc/resolv.conf")
+	f.Bool(&o.trial, "trial",
+		"test that each machine can build, run a container, replicate a write and reach the others")
+	f.Bool(&o.drill, "drill", "drain and resume each machine, while sending requests to the URLs of all apps")
 	f.Duration(&o.hold, "hold", 5*time.Second, "with -drill: the `duration` for which each machine stays drained")
 	o.approval = cli.ApprovalFlag(f)
 	o.conn = cli.ReadFlags(f)
 	return &cli.Command{
-		Synopsis: "Say what stops, and what is lost, if a machine goes off",
-		Help: `For each machine, it says what happens if the machine goes off now without warning: what comes back by
-itself after a pause, what stops until the machine returns, what is lost if it never does, and how to prevent that.
-Pauses and notes do not change the result. The check changes nothing. It asks DNS from this computer, to see where
-visitors are sent.
+		Synopsis: "Show what stops, and what is lost, if a machine fails",
+		Help: `For each machine, the check shows what would happen if it failed now: what recovers automatically after
+a pause, what stops until the machine returns, what is lost if it never returns, and how to prevent that. Pauses and
+notes do not make the check fail. The check changes nothing. It queries DNS from this computer to see where visitors
+are sent.
 
-With -drill, it tries it out: it drains and resumes one machine after the other, while it asks every URL as a
-visitor does, and reports the failed requests and the longest pause. It skips a machine whose drain would interrupt
-something. Ctrl-C resumes the machine. The drill needs an admin's token.
+-drill tests this in practice. It drains and resumes one machine at a time, while it requests every URL as a visitor
+would. It reports the failed requests and the longest pause. It skips a machine if draining it would interrupt
+something. Ctrl-C resumes the drained machine. The drill needs an admin token.
 
-With -trial, it repeats the trial with which "waypoint machine init" ends: each machine answers at its ports, copies a
-write, builds an image, and runs a container that reaches the others with full-size packets. Apps are not disturbed.
-The trial needs an admin's token, but neither ssh nor a registry.
+-trial repeats the test at the end of "waypoint machine init". Each machine must respond on its ports, replicate a
+write, build an image, and run a container that reaches the other machines with full-size packets. Apps are not
+affected. The trial needs an admin token, but no ssh and no registry.
 
-Exit code 0: any one machine can go off with nothing worse than pauses, or nothing has failed in the drill or trial.
-A cluster of one machine passes if its backups go to a bucket. 1: otherwise. 3: the check, the drill or the trial could
-not be made.`,
+The exit code is 0 if any one machine can fail with nothing worse than pauses, or if the drill or trial passed. A
+cluster of one machine passes if its backups go to a bucket. The exit code is 1 if the cluster does not pass, and 3 if
+the check, drill or trial could not run.`,
 		Examples: `waypoint machine check
 			waypoint machine check -json
 			waypoint machine check -trial

@@ -27,13 +27,14 @@ func DrainCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Move all work off a machine",
 		Args:     "NAME",
-		Help: `It moves the primaries of databases, the instances of apps, and the work of the machine's server and
-runner to the other machines. New instances are ready before the old ones stop. It refuses if something would stop,
-such as an app with a plain volume on the machine: "waypoint machine check" says what.
+		Help: `The command moves database primaries, app instances, and the work of the machine's server and runner to
+the other machines. New instances are ready before the old ones stop. The command refuses to drain if something would
+stop, such as an app with a plain (not replicated) volume on the machine. "waypoint machine check" shows what would
+stop.
 
-The machine stays drained, also after a reboot, until "waypoint machine resume". Only one machine is drained at a
-time. The cluster does the work, and goes on if the command is interrupted. Without -timeout, the command waits up
-to 10 minutes.`,
+The machine stays drained, even after a reboot, until you run "waypoint machine resume". Only one machine can be
+drained at a time. The cluster does the work, and continues if the command is interrupted. Without -timeout, the
+command waits up to 10 minutes.`,
 		Examples: `waypoint machine drain b
 			waypoint machine drain -force b`,
 		Flags:    f,

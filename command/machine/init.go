@@ -18,21 +18,22 @@ import (
 	"waypoint/machine/admin/setup"
 )
 
-const initHelp = `It reaches the machines with your ssh, as root or as a user with sudo. It checks all of them, shows
-its plan, and asks before it changes anything. It then installs Docker and Waypoint, creates the cluster with a private
-network for its containers, and logs you in. It ends with the trial of "waypoint machine check -trial".
+const initHelp = `The command connects to the machines with your ssh, as root or as a user with sudo. It checks all
+machines, shows its plan, and asks before it changes anything. It then installs Docker and Waypoint, creates the
+cluster with a private network for containers, and logs you in. Finally, it tests the machines as "waypoint machine
+check -trial" does.
 
-With -here, it sets up the machine that it runs on, without ssh, and ends with a link that logs your browser in.
-Behind NAT, it asks for the public address, which scripts give with -public-addr.
+With -here, the command sets up the machine that it runs on, without ssh, and prints a login link for your browser.
+Behind NAT, it asks for the public address. In scripts, pass that address with -public-addr.
 
-After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
-data and settings: name all of them.
+If the command fails or is interrupted, run it again to continue. It also adopts machines that were set up by hand,
+with their data and settings. In that case, list all of the cluster's machines.
 
-With -restore, it brings back a lost cluster on empty machines, and ends with the age of each site's data and the DNS
-records to change. It exits with code 3 if a site has no backup or was skipped.
+With -restore, the command restores a lost cluster on empty machines. It then shows the age of each site's data and
+the DNS records to change. It exits with code 3 if a site has no backup or was skipped.
 
-With -network=mesh, it moves an adopted swarm into the private network. That keeps all data, but stops the apps until
-you have deployed them again. The command then prints how, and exits with code 3.`
+With -network=mesh, the command moves an adopted swarm into the private network. All data is kept, but the apps stop
+until you deploy them again. The command prints how to do that, and exits with code 3.`
 
 // initFlags are the flags that describe a new cluster.
 type initFlags struct {
@@ -44,15 +45,16 @@ func newInitFlags(f *cli.Flags) *initFlags {
 	given := &initFlags{}
 	f.String(&given.domain, "domain", "", complete.PredictAnything, "serve each app at APP.`DOMAIN`")
 	f.String(&given.acmeEmail, "acme-email", "", complete.PredictAnything,
-		"order certificates for HTTPS, with this `address` for messages of the ACME server")
+		"order HTTPS certificates, and give the ACME server this contact `address`")
 	f.String(&given.acme, "acme", "", complete.PredictSet("letsencrypt", "off"),
-		"ACME `server`: letsencrypt, the URL of another one's directory, or off; "+
-			"default with -acme-email: letsencrypt, to whose terms of service you agree")
+		"ACME `server`: letsencrypt, the directory URL of another server, or off; default with -acme-email: "+
+			"letsencrypt, which means that you accept its terms of service")
 	f.String(&given.network, "network", "", complete.PredictSet("mesh", "none"),
 		"`kind` of network for containers: mesh, or none if the machines have a private network; default: mesh")
 	f.Uint(&given.servers, "servers", 0, "`number` of servers: 1, 3 or 5; default: 3, or 5 with five machines or more")
 	f.String(&given.patchWindow, "patch-window", "", complete.PredictSet("off"),
-		"install the system's updates every week at this `time`, or off; default with three machines or more: \"sun 03:00\" (UTC)")
+		"install system updates every week at this `time`, or off; default with three machines or more: \"sun "+
+			`03:00" (UTC)`)
 	return given
 }
 
@@ -64,7 +66,7 @@ func InitCommand() *cli.Command {
 	var asJSON, here bool
 	f.Bool(&here, "here", "set up this machine, without ssh")
 	f.String(&contextName, "context", "", cli.PredictContexts(),
-		"`name` of the context to save; default: the one of this cluster, or else a free name")
+		"`name` of the context to save; default: this cluster's existing context, or else an unused name")
 	machines, apply := addFlags(f), newApplyFlags(f)
 	lost := newRestoreFlags(f)
 	backups := newBackupFlags(f)

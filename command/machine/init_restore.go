@@ -25,17 +25,21 @@ type restoreFlags struct {
 func newRestoreFlags(f *cli.Flags) *restoreFlags {
 	r := &restoreFlags{}
 	f.String(&r.file, "restore", "", complete.PredictFiles("*"),
-		"bring back a lost cluster with all its sites, from the bucket in this recovery `file`")
+		"restore a lost cluster with all its sites, from the bucket in this recovery `file`")
 	f.Bool(&r.Trial, "trial",
-		"with -restore: make a copy beside the living cluster, which only reads the bucket and reaches nothing outside")
-	f.Bool(&r.Newest, "newest", "with -restore: give databases their newest changes, even if the site's files are older")
+		"with -restore: make a test copy while the real cluster runs; the copy only reads the bucket, and has "+
+			"no other outside network access")
+	f.Bool(&r.Newest, "newest",
+		"with -restore: restore databases up to their newest changes, even if the site's files are older")
 	f.String(&r.Manifest, "manifest", "", complete.PredictAnything,
 		"with -restore: `ID` of the backup of the cluster's state; default: the newest")
 	f.String(&r.at, "at", "", complete.PredictAnything,
-		"with -restore: read the bucket as it was at this `time`, such as 2h or \"2026-03-01 14:30\"; it must keep versions")
-	f.Bool(&r.AllowUnsigned, "allow-unsigned", "with -restore: take a state that the key of the recovery file has not signed")
+		"with -restore: read the bucket as it was at this `time`, such as 2h or \"2026-03-01 14:30\"; the "+
+			"bucket needs versioning")
+	f.Bool(&r.AllowUnsigned, "allow-unsigned",
+		"with -restore: accept a cluster state that is not signed with the recovery file's key")
 	f.List(&r.Skip, "skip", complete.PredictAnything,
-		"with -restore: leave this `project` or project/workspace for later; may be repeated")
+		"with -restore: skip this `project` or project/workspace, to restore it later; may be repeated")
 	return r
 }
 

@@ -20,15 +20,16 @@ func LabelCommand() *cli.Command {
 	f := cli.NewFlags()
 	request := &machinepb.LabelRequest{}
 	f.List(&request.Delete, "delete", complete.PredictAnything, "delete the label with this `key`; may be repeated")
-	f.Bool(&request.Force, "force", "change the labels although apps then stop on the machine")
+	f.Bool(&request.Force, "force", "change the labels even if apps then stop on the machine")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Set or delete labels of a machine",
 		Args:     "NAME [KEY=VALUE...]",
-		Help: `Labels say what a machine has or where it is. With placement = ["disk == ssd"] in its project file, an
-app runs only on machines with the label disk=ssd. Only an admin can change labels. "waypoint machine list" shows them.
+		Help: `Labels describe what a machine has or where it is. For example, an app with placement = ["disk == ssd"]
+in its project file runs only on machines with the label disk=ssd. Only an admin can change labels. "waypoint machine
+list" shows them.
 
-The command refuses a change after which an app could not stay where its instances or volumes are.`,
+The command refuses a change if an app would no longer be allowed on a machine that has its instances or volumes.`,
 		Examples: `waypoint machine label a disk=ssd zone=east
 			waypoint machine label a -delete=zone`,
 		Flags:    f,

@@ -32,12 +32,12 @@ func ListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the machines, and what runs on them",
-		Help: `ROLES says whether a machine has a server or is the leader, and whether it is a manager or a worker in
-the swarm. FREE MEMORY and FREE DISK are from the last report of the machine service, which machines that were
-set up by hand do not have. The disk is the one with Docker's data.
+		Help: `ROLES shows whether a machine runs a server or is the leader, and whether it is a manager or a worker
+in the Docker swarm. FREE MEMORY and FREE DISK come from the last report of the machine service. Machines that were
+set up by hand do not run that service. FREE DISK is for the disk with Docker's data.
 
-Below each machine are its labels, its apps with the number of their instances, its members of databases, its
-volumes, and what needs attention. "waypoint top" shows what the instances use.`,
+Below each machine, you see its labels, its apps and their instance counts, its database members, its volumes, and
+anything that needs attention. "waypoint top" shows the CPU and memory that instances use.`,
 		Examples: `waypoint machine list
 			waypoint machine list -json`,
 		Flags: f,

@@ -17,22 +17,25 @@ import (
 	"waypoint/machine/admin/procedure"
 )
 
-const patchHelp = `For one machine after the other, the cluster drains it, installs all updates with APT, reboots it, and
-runs the trial. It skips a machine that needs neither updates nor a reboot. It stops at the first machine that fails,
-which comes first next time, and stays drained unless it is the only one. If an app does not start on another machine,
-the round moves it back and stops. Waypoint's own package, and those that you hold or pin, stay as they are.
+const patchHelp = `The cluster patches one machine at a time. It drains the machine, installs all updates with APT,
+reboots it, and tests it as "waypoint machine check -trial" does. It skips a machine that needs neither updates nor a
+reboot. It does not update Waypoint's own package, or packages that you hold or pin.
 
-The cluster goes on if the command is interrupted. Without arguments, the command follows the current round, or shows
-how the last one has ended. "waypoint machine settings -patch-window" starts a round every week.`
+Patching stops at the first machine that fails. That machine stays drained, unless it is the only machine, and is
+patched first next time. Patching also stops if an app does not start on another machine, and the app is moved back.
+
+The cluster continues if the command is interrupted. Without arguments, the command follows the current round of
+patching, or shows the result of the last round. To patch every week, use "waypoint machine settings -patch-window".`
 
 // PatchCommand returns the command "machine patch".
 func PatchCommand() *cli.Command {
 	f := cli.NewFlags()
 	var all bool
 	req := &machinepb.PatchRequest{}
-	f.Bool(&all, "all", "patch all machines, one after the other")
+	f.Bool(&all, "all", "patch all machines, one at a time")
 	f.Bool(&req.Force, "force", forceUsage)
-	f.Bool(&req.Cancel, "cancel", "patch no further machine; after a failure, let the window start rounds again")
+	f.Bool(&req.Cancel, "cancel",
+		"do not patch any more machines; after a failure, let the weekly patch window start patching again")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Install system updates without an outage",

@@ -15,15 +15,16 @@ import (
 	"waypoint/internal/amount"
 )
 
-const rebootHelp = `It drains a machine, reboots it, and waits until it has its work back. It refuses to begin if something
-would stop. A machine that was drained before stays drained. Without -timeout, it waits up to 10 minutes for the drain
-of a single machine, and as long for that machine to return.
+const rebootHelp = `The command drains a machine, reboots it, and waits until its work has moved back. It refuses to
+begin if something would stop. A machine that was already drained stays drained. For a single machine without
+-timeout, the command waits up to 10 minutes for the drain, and another 10 for the machine to return.
 
-With -all or several names, the cluster takes the machines through a round of patching that installs nothing. The
-leader comes last. The round stops at the first machine that does not come back healthy. If an app does not start on
-another machine, the round moves it back and stops. At the end, it spreads the volumes with copies over the machines.
+With -all or several names, the cluster reboots the machines in a round of patching that installs nothing. The leader
+is rebooted last. The round stops at the first machine that does not come back healthy. It also stops if an app does
+not start on another machine, and the app is moved back. At the end, the cluster spreads the replicated volumes over
+the machines.
 
-The cluster goes on if the command is interrupted. Repeat the command to follow the round again, or end the round with
+The cluster continues if the command is interrupted. Run the command again to follow the round, or stop the round with
 "waypoint machine patch -cancel".`
 
 // rebootOptions are the flags and arguments of "machine reboot".
@@ -38,7 +39,7 @@ type rebootOptions struct {
 func RebootCommand() *cli.Command {
 	f := cli.NewFlags()
 	var opts rebootOptions
-	f.Bool(&opts.all, "all", "reboot all machines, one after the other")
+	f.Bool(&opts.all, "all", "reboot all machines, one at a time")
 	f.Bool(&opts.required, "required", "skip the machines that have no new kernel and do not ask for a reboot")
 	f.Bool(&opts.force, "force", forceUsage)
 	conn := cli.CallFlags(f)

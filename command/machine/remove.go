@@ -12,26 +12,27 @@ import (
 	"waypoint/machine/admin/procedure"
 )
 
-const lifecycleHelp = `The command shows its plan with all that would be lost, and asks. After Ctrl-C or a failure, the
-same command goes on. The exit code is 3 if something stays down until you run the commands that it prints last.`
+const lifecycleHelp = `The command shows its plan, including everything that would be lost, and asks for confirmation.
+If it fails or is interrupted, run it again to continue. Exit code 3 means that something stays down until you run the
+commands printed at the end.`
 
 // RemoveCommand returns the command "machine remove".
 func RemoveCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "go on although data or the quorum is lost, or something stops")
+	f.Bool(&force, "force", "continue even if data or the quorum will be lost, or something will stop")
 	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
-		Synopsis: "Take a machine out of the cluster",
+		Synopsis: "Remove a machine from the cluster",
 		Args:     "NAME",
-		Help: `It drains the machine, which hands over its volumes with copies, and moves its plain volumes through their
-backups. Then it removes the machine from the servers, the swarm and the private network, revokes its tokens, and
-stops its services. Databases get a member on another machine, if one is free. No data is deleted from the machine:
-"waypoint machine uninstall" takes Waypoint off it afterward.
+		Help: `The command first drains the machine. Replicated volumes move to other machines, and plain volumes are
+moved by backup and restore. It then removes the machine from the servers, the swarm and the private network, revokes
+its tokens, and stops its services. Databases get a new member on another machine, if one is free. No data is deleted
+from the machine. To remove Waypoint from it afterward, run "waypoint machine uninstall".
 
-It refuses while the machine has the only copy of some data, or the other servers would have no quorum. A
-machine that is off can be removed too. To put another one in its place, use "waypoint machine replace".
+The command refuses if the machine has the only copy of some data, or if the other servers would have no quorum. You
+can also remove a machine that is down. To put another machine in its place, use "waypoint machine replace".
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine remove d`,
@@ -49,20 +50,22 @@ machine that is off can be removed too. To put another one in its place, use "wa
 func ReplaceCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "go on although the old machine is on, and data that cannot be moved is lost")
+	f.Bool(&force, "force",
+		"continue even if the old machine is still running and has data that cannot be moved; that data is lost")
 	add := addFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
-		Synopsis: "Put a new machine in the place of another one",
+		Synopsis: "Replace a machine with a new one",
 		Args:     "NAME DESTINATION",
-		Help: `It checks the new machine first, as "waypoint machine add" does. If the old machine is gone, the
-command removes it from the servers, the swarm and the private network, and revokes its tokens. Then it sets up
-the new machine, which may have the old name and address. It gets copies of volumes and members of databases,
-and plain volumes are restored there from their backups. Nothing starts with empty data.
+		Help: `The command first checks the new machine, as "waypoint machine add" does.
 
-If the old machine still runs, the new one is set up first. The old one is then drained, and its volumes are
-handed over or moved through new backups, so that nothing is lost. Databases of one member move too. If it is the
-only machine, the command asks again when it is time to change your DNS records.
+If the old machine is lost, the command removes it from the servers, the swarm and the private network, and revokes
+its tokens. It then sets up the new machine, which can reuse the old name and address. The new machine gets volume
+copies and database members, and plain volumes are restored there from their backups. Nothing starts with empty data.
+
+If the old machine is still running, the new one is set up first, and then the old one is drained. Its volumes are
+handed over, or moved through new backups, so nothing is lost. Databases with one member move too. If you replace your
+only machine, the command prompts you again when it is time to change your DNS records.
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine replace b root@e`,
@@ -93,25 +96,27 @@ only machine, the command asks again when it is time to change your DNS records.
 func RecoverCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
 	var o procedure.RecoverOptions
-	f.Bool(&o.AcceptLoss, "accept-loss", "go on with volumes and databases although they may lack confirmed writes")
+	f.Bool(&o.AcceptLoss, "accept-loss", "use volumes and databases even if they may be missing confirmed writes")
 	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
-		Synopsis: "Go on with the only machine that is left",
+		Synopsis: "Recover the cluster from its last remaining machine",
 		Args:     "DESTINATION",
-		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
-server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
+		Help: `Use this command if most machines are permanently lost, and commands fail with "no quorum". It turns
+the remaining machine into a cluster of one server, and makes its Docker engine the only manager of the swarm. It
 removes the lost machines, and brings back all sites with their volumes and databases. The apps start in their
 recorded versions, without a build.
 
-Data that may lack writes goes on only after your answer on a terminal, or with -accept-loss. With -auto-approve alone,
-its sites stay down, and the exit code is 3. You can repeat the command while sites are down.
+If a volume or database may be missing writes, it is used only with your approval, at the prompt or with -accept-loss.
+-auto-approve alone is not enough: the affected sites stay down, and the exit code is 3. You can repeat the command
+while sites are down.
 
-It also repairs a swarm whose certificates have expired while machines were off for weeks. That loses no data.
+The command also repairs a swarm whose certificates expired because the machines were off for weeks. That repair loses
+no data.
 
-Otherwise it refuses while the cluster works, or another machine with a server responds. A recovery cannot be
-undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add". If no server is left,
-use the recovery file instead: "waypoint machine init -restore=FILE".
+Except for that repair, the command refuses to run while the cluster works, or while another machine with a server
+responds. A recovery cannot be undone, and the lost machines must stay off. Afterward, add new machines with "waypoint
+machine add". If no server is left, use the recovery file instead: "waypoint machine init -restore=FILE".
 
 ` + lifecycleHelp,
 		Examples: `waypoint machine recover root@a

@@ -12,14 +12,14 @@ func ResumeCommand() *cli.Command {
 	f := cli.NewFlags()
 	conn := cli.CallFlags(f)
 	return &cli.Command{
-		Synopsis: "Give a drained machine its work back",
+		Synopsis: "Move work back to a drained machine",
 		Args:     "NAME",
-		Help: `It waits until the machine's server has caught up, its runner is connected, its members of databases
-replicate, and it has its share of the instances. It also ends a drain that has not finished, and calls off a reboot
-that has not begun.
+		Help: `The command waits until the machine's server has caught up, its runner is connected, its database
+members are replicating, and it runs its share of the instances. The command also cancels an unfinished drain, and a
+reboot that has not begun.
 
-The cluster does the work, and goes on if the command is interrupted. Without -timeout, the command waits up to
-10 minutes.`,
+The cluster does the work, and continues if the command is interrupted. Without -timeout, the command waits up to 10
+minutes.`,
 		Examples: "waypoint machine resume b",
 		Flags:    f,
 		Complete: completeMachines(f),

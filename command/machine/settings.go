@@ -24,28 +24,30 @@ func SettingsCommand() *cli.Command {
 	var remote bool
 	var servers, copies uint
 	f.Bool(&remote, "remote",
-		`run "waypoint up" and the other jobs on the cluster's runners by default; -remote=false ends that`)
+		`run "waypoint up" and the other jobs on the cluster's runners by default; -remote=false turns that off`)
 	f.Uint(&servers, "servers", 0, "the `number` of servers that the cluster should have: 3 or 5")
 	f.Uint(&copies, "volume-copies", 0,
-		"the `number` of machines that keep a new volume whose block does not say; with 1, it is a plain volume")
+		"the `number` of machines that store a new volume, unless its volume block sets one; 1 means a plain "+
+			"volume, without replication")
 	var window string
 	f.String(&window, "patch-window", "", complete.PredictSet("off"),
 		"patch the machines every week at this `time`, such as \"sun 03:00\" (UTC) or \"sun 03:00 Europe/Berlin\", or \"off\"")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
-		Help: `Without flags it shows the settings. Only an admin can change them.
+		Help: `Without flags, the command shows the settings. Only an admin can change them.
 
 With -remote, every user's "waypoint up" sends the project to the cluster. Scripts that must build or deploy on their
 own machine then need -local.
 
-"waypoint machine add" makes a new machine a server while the cluster has fewer than -servers, and otherwise a worker.
-Changing the number does not change the machines that the cluster has.
+"waypoint machine add" gives a new machine a server while the cluster has fewer servers than -servers. Otherwise the
+machine becomes a worker. Changing the number does not affect the current machines.
 
--volume-copies changes no existing volume. For copies, the machines must reach each other at port 9707/tcp.
+-volume-copies does not affect existing volumes. For replication, the machines must reach each other on port 9707/tcp.
 
-For two hours from -patch-window, the cluster does what "waypoint machine patch -all" does, but only while any one
-machine can go off. A cluster of one or two machines is patched too, with an outage.`,
+The patch window lasts two hours from the -patch-window time. In that window, the cluster does what "waypoint machine
+patch -all" does, but only while any one machine can fail without causing an outage. A cluster of one or two machines
+is patched too, with an outage.`,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5

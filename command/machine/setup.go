@@ -31,7 +31,7 @@ type fromOptions struct{ paths []string }
 func fromFlag(f *cli.Flags) *fromOptions {
 	o := &fromOptions{}
 	f.List(&o.paths, "from", complete.PredictFiles("*"),
-		"`path` of the archive, Debian package or directory with the programs; may be repeated; "+
+		"`path` of the archive, Debian package or directory with Waypoint's programs; may be repeated; "+
 			"default: the directory of this program, or else a download of its release")
 	return o
 }
@@ -82,7 +82,7 @@ func addFlags(f *cli.Flags) *addOptions {
 	f.List(&a.publicAddrs, "public-addr", complete.PredictAnything,
 		"`[name=]address` at which visitors reach a machine; may be repeated; default: its public address")
 	f.String(&a.volumeDir, "volume-dir", "", complete.PredictAnything,
-		"`directory` on btrfs in which these machines keep volumes with copies; default: a file in /var/lib")
+		"`directory` on btrfs in which these machines store replicated volumes; default: a file in /var/lib")
 	return a
 }
 

@@ -52,8 +52,9 @@ func SSHCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Open a shell on a machine, or run a command there",
 		Args:     "NAME [COMMAND...]",
-		Help: `It runs your ssh with the destination at which the machine was set up, and exits with the code of ssh. On
-the machine itself, it needs no ssh. Flags come before the name, and the machine's shell interprets all that follows.`,
+		Help: `The command runs your ssh with the destination that was used to set up the machine, and exits with
+ssh's exit code. On the machine itself, it needs no ssh. Put flags before NAME, because the machine's shell interprets
+everything after it.`,
 		Examples: `waypoint machine ssh b
 			waypoint machine ssh b journalctl -u docker`,
 		Flags:    f,

@@ -19,17 +19,18 @@ func UninstallCommand() *cli.Command {
 	var here bool
 	f.Bool(&here, "here", "uninstall from this machine, without ssh")
 	f.Bool(&o.DeleteData, "delete-data", "also delete the volumes, the databases and the cluster's state on the machine")
-	f.Bool(&o.Force, "force", "go on although the machine's services are on, without asking its cluster")
+	f.Bool(&o.Force, "force", "continue even if the machine's services are running, without checking with its cluster")
 	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, nil)
 	return &cli.Command{
-		Synopsis: "Take Waypoint off a machine",
+		Synopsis: "Uninstall Waypoint from a machine",
 		Args:     "DESTINATION|-here",
-		Help: `It is for a machine that you have removed from its cluster, or for the only one. It stops Waypoint's containers,
-and removes its programs, services, users, mounts and firewall rules, and the pin of Docker's packages. Docker, its images
-and the ports that were opened in firewalld stay.
+		Help: `Use this command on a machine that you have removed from its cluster, or on a cluster's only machine.
+It stops Waypoint's containers, removes Waypoint's programs, services, users, mounts and firewall rules, and unpins
+Docker's packages. Docker and its images stay, and ports that were opened in firewalld stay open.
 
-The data stays too, unless you add -delete-data. The command ends with how to read it. Backups in a bucket always stay.`,
+Your data is kept unless you add -delete-data, and the command prints how to read it. Backups in a bucket are always
+kept.`,
 		Examples: `waypoint machine uninstall root@d
 			waypoint machine uninstall -here -delete-data`,
 		Flags: f,

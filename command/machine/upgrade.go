@@ -15,14 +15,14 @@ func UpgradeCommand() *cli.Command {
 	from := fromFlag(f)
 	r := lifecycleFlags(f, nil)
 	return &cli.Command{
-		Synopsis: "Upgrade all machines, one after the other",
-		Help: `It upgrades the server, the runner and the machine service of each machine to the release of this
-program, or to that of -from. It makes the check of "waypoint operator upgrade check", shows its plan, and asks.
-Then it drains one machine's server and runner, installs the programs, restarts them, and waits until they are
-healthy. The leader comes last. Apps and databases keep running.
+		Synopsis: "Upgrade Waypoint on all machines, one at a time",
+		Help: `The command upgrades the server, the runner and the machine service on each machine. It installs the
+release of this program, or the release in -from. It first runs "waypoint operator upgrade check", shows its plan, and
+asks for confirmation. Then, on one machine at a time, it drains the server and runner, installs the programs,
+restarts them, and waits until they are healthy. The leader is upgraded last. Apps and databases keep running.
 
-It stops at the first machine that does not come back healthy, and prints the way back. The previous programs
-stay in ` + procedure.PreviousDir + `. After Ctrl-C or a failure, the same command goes on.
+The upgrade stops at the first machine that does not come back healthy, and prints how to roll it back. The previous
+programs are kept in ` + procedure.PreviousDir + `. If the command fails or is interrupted, run it again to continue.
 
 For a cluster that was set up by hand, run "waypoint machine init" first.`,
 		Examples: `waypoint machine upgrade

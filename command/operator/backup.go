@@ -25,15 +25,16 @@ import (
 	"waypoint/internal/pace"
 )
 
-const backupSetupHelp = `It tries a bucket of an S3-compatible store, sends the cluster's backups there from now on, and
-writes the recovery file. The store's key comes from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Only the servers and
-the recovery file keep it.
+const backupSetupHelp = `The command tests a bucket in S3-compatible storage, sends the cluster's backups there from
+now on, and writes the recovery file. It reads the storage provider's access key from AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY. That key is stored only on the servers and in the recovery file.
 
-Repeat the command to replace the store's key or the endpoint. Without an argument, it only writes the recovery file
-again. It never overwrites a file. With only flags for times or -clear-mark, it changes just those.
+To change the access key or the endpoint, run the command again. Without an argument, it only writes the recovery file
+again. It never overwrites a file. If you pass only -clear-mark or flags that set times, it changes only those
+settings.
 
-With -new-key, earlier recovery files open no later backup. The cluster saves all data anew in another folder, and can
-still restore the backups so far.`
+After -new-key, earlier recovery files cannot decrypt new backups. The cluster backs up all data again in another
+folder, and can still restore the earlier backups.`
 
 const firstManifestWait = 2 * time.Minute
 
@@ -42,19 +43,25 @@ func BackupSetupCommand() *cli.Command {
 	f := cli.NewFlags()
 	setup := BackupFlags(f, "")
 	f.Bool(&setup.startOver, "start-over",
-		"begin anew, as in another bucket; the cluster forgets its backups so far, but does not delete them")
-	f.Bool(&setup.newKey, "new-key", "replace the key that opens the backups, as after a recovery file has leaked")
+		"start from scratch, for example in another bucket; the cluster forgets its earlier backups, but does "+
+			"not delete them")
+	f.Bool(&setup.newKey, "new-key",
+		"replace the key that decrypts the backups, for example after a recovery file has leaked")
 	var schedule scheduleFlags
-	f.String(&schedule.every, "every", "", complete.PredictAnything, "`time` between the backups of each workspace; at first 1h")
+	f.String(&schedule.every, "every", "", complete.PredictAnything,
+		"`time` between the backups of each workspace; initially 1h")
 	f.String(&schedule.minKeep, "min-keep", "", complete.PredictAnything,
-		"`time` for which backups stay, however short a \"keep\" in a project file is; at first 7d")
+		"minimum `time` to keep backups, even if a project file sets a shorter \"keep\"; initially 7d")
 	f.String(&schedule.testEvery, "test-every", "", complete.PredictSet(byWorkspaceSize),
-		"`time` between restore tests; at first "+byWorkspaceSize+", which is 7d, or 35d from 10 GiB on")
+		"`time` between restore tests; initially "+byWorkspaceSize+", which is 7d, or 35d for workspaces of "+
+			"10 GiB or more")
 	f.String(&schedule.journalEvery, "journal-every", "", complete.PredictSet(journalOff),
-		"`time` between the points to which a site can return between its backups, or "+journalOff+"; at first 10s")
-	f.String(&schedule.journalKeep, "journal-keep", "", complete.PredictAnything, "`time` for which those points stay; at first 2d")
+		"`time` between the recovery points for point-in-time recovery, or "+journalOff+"; initially 10s")
+	f.String(&schedule.journalKeep, "journal-keep", "", complete.PredictAnything,
+		"`time` to keep those recovery points; initially 2d")
 	var clearsMark bool
-	f.Bool(&clearsMark, "clear-mark", "let a cluster do all its work again although another one was restored from it")
+	f.Bool(&clearsMark, "clear-mark",
+		"let this cluster resume all its work, even though another cluster was restored from its backups")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Back up the whole cluster to a bucket",
@@ -154,10 +161,11 @@ type BackupSetup struct {
 // BackupFlags adds the flags that describe the store, whose names begin with prefix, and -recovery-file.
 func BackupFlags(f *cli.Flags, prefix string) *BackupSetup {
 	b := &BackupSetup{}
-	f.String(&b.endpoint, prefix+"endpoint", "", complete.PredictAnything, "`URL` of the store; default: Amazon S3")
+	f.String(&b.endpoint, prefix+"endpoint", "", complete.PredictAnything,
+		"`URL` of the storage provider; default: Amazon S3")
 	f.String(&b.region, prefix+"region", "", complete.PredictAnything, "`region` of the bucket; default: us-east-1")
 	f.String(&b.caFile, prefix+"store-ca", "", complete.PredictFiles("*"),
-		"PEM `file` with the authority of the store's certificate; default: the public authorities")
+		"PEM `file` with the storage provider's certificate authority; default: the public authorities")
 	recoveryFileFlag(f, &b.file)
 	return b
 }
@@ -292,8 +300,8 @@ func BackupPasswordCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Print the password of a repository in the bucket",
 		Args:     "s3://BUCKET/PATH",
-		Help: `With the password, restic or pgBackRest read the backups of a volume or a database by themselves. The command
-needs only the recovery file.`,
+		Help: `With this password, restic or pgBackRest can read the backups of a volume or a database without
+Waypoint. The command needs only the recovery file.`,
 		Examples: `waypoint backup password s3://acme/waypoint/FOLDER/databases/shop/default/db-ID`,
 		Flags:    f,
 		Run: cli.WithOneArg("repository", func(_ context.Context, env *cli.Env, location string) error {

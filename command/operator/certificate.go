@@ -24,9 +24,8 @@ func CertificateAddCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Serve URLs over HTTPS with your certificate",
-		Help: `The certificate is used for all hosts that it names, by all servers, at once. A wildcard
-certificate for the domain of "waypoint operator url" covers all apps and deployments. To renew it, add the new
-one.
+		Help: `The certificate is used for all hosts that it lists, by all servers, immediately. A wildcard
+certificate for the domain of "waypoint operator url" covers all apps and deployments. To renew it, add the new one.
 
 The file has your certificate first, then the intermediate ones. The key has no passphrase. A chain that some
 clients would refuse is added with a warning.`,

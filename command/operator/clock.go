@@ -12,9 +12,9 @@ import (
 	"waypoint/command/cli"
 )
 
-const clockAcceptHelp = `Cluster time follows the clocks of most servers, and never goes backward. So if the clocks are more
-than a day ahead, it follows them only when NTP or the bucket confirms them, or when most of three or more servers agree
-after all were off. Otherwise "waypoint status" shows a problem.
+const clockAcceptHelp = `Cluster time follows the clocks of most servers, and never goes backward. So if the clocks
+are more than a day ahead, it follows them only when NTP or the bucket confirms them, or when most of three or more
+servers agree after all were down. Otherwise "waypoint status" shows a problem.
 
 Use this command if the clocks are right. If they are wrong, set them instead.`
 

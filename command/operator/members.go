@@ -17,10 +17,10 @@ func MembersCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the server nodes",
-		Help: `GOSSIP is the state of each node as seen by the node that answers; "drained" means that its
-clients are moved to other nodes. SUFFRAGE is "voter", or "nonvoter" while a node is catching up, and for the
-second of two machines. ARCHIVE is the age of the newest snapshot archive that the node has saved by itself
-(see "waypoint server run -archive-dir"). The star marks the leader.
+		Help: `GOSSIP is the state of each node as seen by the node that responds; "drained" means that its clients
+are moved to other nodes. SUFFRAGE is "voter", or "nonvoter" while a node is catching up, and for the second of two
+machines. ARCHIVE is the age of the newest snapshot archive that the node has saved automatically (see "waypoint
+server run -archive-dir"). The star marks the leader.
 
 A second table shows the log history and the drains of nodes that have any. It counts lines since the node started.`,
 		Examples: `waypoint operator members`,

@@ -21,7 +21,7 @@ import (
 
 const snapshotRestoreHelp = `The command sets what users have configured back to what it was when the snapshot
 was saved: projects, configuration variables, domains, and the settings of the URL service. Deleted projects
-come back with their builds; deploy them again. The command shows the changes and asks first.
+are restored with their builds; deploy them again. The command shows the changes and asks first.
 
 Everything else stays: servers, tokens, jobs, deployments and releases. Revoked tokens stay revoked.
 Applications keep running and stay connected; they get changed variables as after "waypoint config set".

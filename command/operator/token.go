@@ -86,10 +86,10 @@ func (spec *tokenFlags) userFlags(f *cli.Flags) {
 	f.String(&spec.role, "role", "", complete.PredictSet("visitor", "viewer", "developer", "admin"),
 		"`role` of the user: visitor, viewer, developer or admin; default: developer")
 	f.List(&spec.projects, "project", cli.CompleteProjects(f),
-		"`name` of a project that the user may work on; may be repeated; default: all that you may")
+		"`name` of a project that the user may work on; may be repeated; default: all projects that you can access")
 	f.List(&spec.workspaces, "workspace", cli.CompleteWorkspaces(f),
-		"`name` of a workspace that the user may work in, or a pattern like 'pr-*'; may be repeated; "+
-			"default: all that you may")
+		"`name` of a workspace that the user may work in, or a pattern like 'pr-*'; may be repeated; default: "+
+			"all workspaces that you can access")
 	spec.lifetimeFlag(f)
 }
 
@@ -100,29 +100,30 @@ func TokenCreateCommand() *cli.Command {
 	f.String(&spec.kind, "kind", "user", complete.PredictSet("user", "runner"), "`kind` of token: user or runner")
 	f.String(&spec.subject, "subject", "", complete.PredictAnything, "`name` of the user or runner")
 	f.String(&spec.host, "host", "", complete.PredictAnything,
-		"`name` of the machine that a runner token is for; default: that of the first runner with the token")
+		"`name` of the machine that a runner token is for; default: the machine of the first runner that uses "+
+			"the token")
 	f.Map(&spec.labels, "label",
-		"label (`key=value`) of the runners with the token, which jobs can select; may be repeated")
+		"label (`key=value`) for the runners that use the token, which jobs can select; may be repeated")
 	spec.userFlags(f)
 	var format string
 	formats := []string{formatToken, formatCommand, formatEnv}
 	f.String(&format, "format", formatToken, complete.PredictSet(formats...),
-		"`what` to print: token; command, which logs in or starts a runner with it; "+
-			"or env, the WAYPOINT_SERVER_ variables")
+		"`what` to print: token, command (which logs in or starts a runner with the token), or env (the "+
+			"WAYPOINT_SERVER_ variables)")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Create a token for a user or a runner",
-		Help: `A viewer sees everything but the values of variables. A developer also deploys, configures and
-destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners,
-all tokens, and the configuration of all projects. A visitor only opens the apps that need a login.
+		Help: `A viewer sees everything except the values of variables. A developer can also deploy, configure and
+destroy apps, read those values, and run commands in instances. An admin can also manage the cluster, its runners, all
+tokens, and the configuration of all projects. A visitor can only open apps that require a login.
 
-With -workspace, the holder sees no other workspace, and cannot change what the workspaces of a project share.
-Its jobs get only those shared values that are marked for previews, unless the project may use "shared-values".
+A token with -workspace cannot see other workspaces, or change anything that a project's workspaces share. Its jobs
+get a shared value only if the value is marked for previews, or if the project has the allowance "shared-values".
 
-You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole
-command with which a colleague logs in; in a pipe or file, there is only what -format selects.
+You cannot create a token with more rights than your own. The token is printed only once. On a terminal, you also see
+the full login command to give to a colleague. A pipe or file gets only what -format selects.
 
-Runners with a runner token get the jobs for its host and its labels. Create one for each machine.`,
+A runner gets the jobs that match its token's host and labels. Create one runner token for each machine.`,
 		Examples: `waypoint token create -subject=alice -project=shop -project=blog
 			waypoint token create -subject=carol -project=shop -workspace=staging -workspace='pr-*'
 			waypoint token create -subject=bob -format=command >for-bob.txt
@@ -194,7 +195,7 @@ func TokenListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List tokens",
-		Help:     `It lists IDs, not the tokens themselves, which are not stored.`,
+		Help:     `The list shows token IDs. The tokens themselves are not stored.`,
 		Examples: `waypoint token list -all`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -258,16 +259,17 @@ func tokenState(now time.Time, t *authpb.Token) string {
 func TokenRevokeCommand() *cli.Command {
 	f := cli.NewFlags()
 	var descendants bool
-	f.Bool(&descendants, "descendants", "also revoke the user tokens and invitations that were created with it, except for your own")
+	f.Bool(&descendants, "descendants",
+		"also revoke the user tokens and invitations that were created with this token, except for your own")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Revoke a token",
 		Args:     "ID",
-		Help: `This disconnects everything that uses the token, and ends its passkeys. You cannot undo it. The command names
-the tokens that were created with it, which keep working unless you pass -descendants.
+		Help: `Revoking a token disconnects everything that uses it, and disables its passkeys. You cannot undo this.
+The command lists the tokens that were created with the revoked token. They keep working unless you pass -descendants.
 
-The databases and jobs of its projects get new keys for the cluster's bucket, so a backup or a restore that runs there
-fails and must be repeated.`,
+The databases and jobs of the token's projects get new keys for the cluster's bucket. If a backup or restore is
+running in one of these projects, it fails, and you must repeat it.`,
 		Examples: `waypoint token revoke 01J9ZQ6V8N0000000000000000
 			waypoint token revoke -descendants 01J9ZQ6V8N0000000000000000`,
 		Flags: f,

@@ -22,10 +22,10 @@ func TokenInviteCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Invite a person to the web UI with a link",
-		Help: `The person opens the link, registers a passkey, and logs in with that passkey from then on. The link works
-once, for 7 days. It needs the web UI at https://waypoint.DOMAIN.
+		Help: `The person opens the link, registers a passkey, and logs in with that passkey from then on. The link
+works once, and expires after 7 days. Invitations need the web UI at https://waypoint.DOMAIN.
 
-You cannot give more rights than you have. "waypoint token create -h" explains the roles. "waypoint token revoke"
+You cannot grant more rights than you have. "waypoint token create -h" explains the roles. "waypoint token revoke"
 withdraws an invitation, or removes the person.`,
 		Examples: `waypoint token invite -subject=alice -project=shop
 			waypoint token invite -subject=customer -role=visitor -project=shop -lifetime=720h`,

@@ -31,9 +31,9 @@ const (
 	maxSilence = 10 * time.Second
 )
 
-const nodeDrainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership,
-and waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec
-sessions and log readers move too. If the servers answer DNS, the node leaves the zone first: the command waits
+const nodeDrainHelp = `It asks the node's instances and runners to move to other nodes, transfers leadership, and
+waits until the node can be stopped: the other voters have a quorum, and nobody depends on the node. Exec sessions and
+log readers move too. If the servers are the domain's name servers, the node leaves the zone first: the command waits
 12 s for resolvers to forget it, or 75 s with a DNS provider, and up to a minute more while visitors still come.
 
 It drains only the server. To switch off the whole machine, use "waypoint machine drain" instead.

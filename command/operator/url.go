@@ -25,7 +25,8 @@ func URLCommand() *cli.Command {
 	var public publicFlags
 	public.define(f)
 	f.Bool(&off, "off", "give no app a URL")
-	f.String(&ui, "ui", "", complete.PredictSet("on", "off"), "`state` of the web UI at waypoint.DOMAIN: on, as at first, or off")
+	f.String(&ui, "ui", "", complete.PredictSet("on", "off"),
+		"`state` of the web UI at waypoint.DOMAIN: on, the initial state, or off")
 	f.String(&acme, "acme", "", complete.PredictSet("letsencrypt", "off"),
 		"order certificates for HTTPS from this ACME `server`: letsencrypt, to whose terms of service you agree, "+
 			"the URL of another one's directory, or off")
@@ -38,7 +39,7 @@ func URLCommand() *cli.Command {
 		Help: `Without flags it shows the settings. They are the same on all servers. The address that a server
 listens on for URLs is -url-addr of "waypoint server run".
 
-With -acme, servers that answer DNS for the domain get one wildcard certificate. For other hosts the ACME server
+With -acme, servers that are the domain's name servers get one wildcard certificate. For other hosts the ACME server
 connects to port 80 or 443: see -url-http-addr of "waypoint server run".
 
 When -acme changes, all certificates are ordered again. Each old one serves until its successor is there.`,

@@ -26,8 +26,8 @@ func URLCheckCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Check that visitors reach the apps",
-		Help: `It lists the DNS records that the cluster needs, and says whether each one is there, missing or
-wrong. It then connects to the ports of all servers at their public addresses, and to the hostnames of all apps.
+		Help: `It lists the DNS records that the cluster needs, and shows whether each one is there, missing or wrong.
+It then connects to the ports of all servers at their public addresses, and to the hostnames of all apps.
 
 All of that happens on this machine: run it outside of the servers' network to see what visitors see.
 
