@@ -2,6 +2,9 @@
 // network, assembles the parts from them (peers, consensus, membership) and runs them
 // until the node leaves. Callers use the parts. It must not know what commands mean.
 // Package rpc serves its parts to other nodes.
+//
+// A node that joins calls Join, which calls cluster/membership.JoinToken.Join. A node of the cluster answers in
+// cluster/membership.Admission.AcceptJoin, and the new node then calls Open.
 package cluster
 
 import (

@@ -3,6 +3,8 @@
 // over. So a run does not depend on the leader once it has started, and needs no runner.
 //
 // It must not know how commands reach the cluster.
+//
+// Each run starts at most once, which fsm.scheduleDue and fsm.scheduleClaim ensure.
 package schedules
 
 import (

@@ -4,6 +4,9 @@
 // another one, through any node, without a byte lost or doubled.
 //
 // It must not know who uses it.
+//
+// A session passes through Run, rpc/exec.Service.Start, rpc/session/exec.Sessions.Exec on the home node, and
+// entrypoint/exec.Sessions.Open, in this order.
 package exec
 
 import (

@@ -1,5 +1,8 @@
 // Package files reaches the files of a volume, through a job on the volume's machine. It must not know how that job
 // gets at the files.
+//
+// A file that is copied to a volume passes through Use, rpc/volume.Service.OpenFiles, runner/volumes.ServeFiles,
+// runner/volumes/dockervolume.Volume.Serve, and internal/filetree.Serve in the entrypoint, in this order.
 package files
 
 import (

@@ -14,6 +14,8 @@
 // A node renews its certificate without a leader: it keeps the CA's key, sealed with the root
 // keyring, in its data directory. That key alone makes nobody a member, because the state has
 // the hash of each node's key.
+//
+// Authority.step ensures that nodes use a CA only while all nodes trust it.
 package authority
 
 import (

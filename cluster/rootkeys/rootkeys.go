@@ -1,6 +1,8 @@
 // Package rootkeys keeps the root keyring the same on all nodes, and replaces the key that
 // seals. The keys are never in the cluster's state: nodes send them to each other. It must not
 // know what the sealed values are for.
+//
+// Keys.distribute ensures that a root key encrypts nothing before all nodes have the key.
 package rootkeys
 
 import (

@@ -11,4 +11,10 @@
 // not know, so each temporary failure has code 14, Unavailable.
 //
 // The package must not know what the keys mean, nor how commands reach the leader.
+//
+// A transaction of Patroni passes through Server.txn and fsm.lockTxn, and Server.watch then reports the change.
+// Leases.Renew renews a lease, and Leases.Run lets it expire. Both run on the leader, and renewals do not go through
+// Raft.
+//
+// Leases ensures that a lease lasts at least its TTL, counted from when the last confirmed renewal was sent.
 package lock

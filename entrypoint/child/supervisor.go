@@ -6,6 +6,8 @@
 // One loop makes all decisions and never blocks, so nothing outside can keep
 // the child from starting or ending. The package must not know where
 // configurations come from or where its log goes.
+//
+// Run starts the app within 5 s, whatever fails, unless a node says that the app sleeps.
 package child
 
 import (

@@ -7,6 +7,8 @@
 // find this container by them.
 //
 // The package must not know how the cluster decides where names should lead.
+//
+// The names come from rpc/session/instance.namesFor, and Updater.Run writes them.
 package hosts
 
 import (

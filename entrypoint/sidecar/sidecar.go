@@ -3,7 +3,8 @@
 //
 //   - PID 1 starts the monitor, waits for the configuration, and then replaces itself by the init system (Yield).
 //   - The monitor keeps a sidecar running, and tells it when the init system ends (Monitor).
-//   - The sidecar is connected to the cluster, and reads the init system's output (Join).
+//   - The sidecar is connected to the cluster, and reads the init system's output (Join). It runs
+//     entrypoint/child.runInit.
 //
 // The init system cannot get a PID namespace of its own instead, because that takes CAP_SYS_ADMIN.
 //

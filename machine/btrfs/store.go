@@ -22,6 +22,22 @@
 // and a power cut does no harm. If the file has to grow again within 25 hours, as for a nightly export, it then waits
 // until the room has been unused for that long, or for an hour if the disk is nearly full. Before Linux 6.1, no data
 // is moved for this, so the file loses only its unused end.
+//
+// # Tests with fsx and fsstress
+//
+// "make faults" and "make test-kernel" take rounds while fsx and fsstress write to a volume. Each round must arrive
+// unchanged in a second store, also through its log, and in a plain directory to which its stream is applied. fsx makes
+// buffered, mapped and direct writes, and holes; fsstress adds clones, renames, links and extended attributes.
+// test/exercisers/setup builds both from Debian's sources.
+//
+//	go test -v -tags=faults -timeout=1h -run=UnderFs ./machine/btrfs -exercising=20m
+//
+// A failed round prints its seed, and a directory with its stream, its parent and the trees that differ. Under QEMU,
+// that directory is lost. -seed repeats the calls of the programs, but not the instants of the snapshots.
+//
+// Whether rounds stay quick while a database ages shows only in a long run:
+//
+//	go test -v -tags=faults -timeout=0 -run=RoundsStayQuick ./machine/btrfs -writing=1h
 package btrfs
 
 import (

@@ -16,6 +16,35 @@
 // apps, its containers are cut off from those of the other machines. A store that hangs counts as a lost machine, but
 // one that is only slow does not.
 //
+// A volume's path exists only on its writer, and only after a server has said so in this boot. The type paths ensures
+// that.
+//
+// # The steps of a write
+//
+//  1. The edge notes the generation of each volume of the workspace, and sends the request to the app.
+//  2. agent/edge.exchange.hold keeps the app's answer back, and asks the machine service of each volume's writer.
+//  3. There, writer.confirm issues a ticket. sender.update takes a round if the files have changed, and sends it to a
+//     copy, where machine/btrfs.Volume.Append checks it and appends it to the store's log. Only a large round becomes a
+//     snapshot at once, through "btrfs receive".
+//  4. ledger.confirmed counts the ticket once one of the volume's confirmers has the round. The answer leaves. No step
+//     has used Raft.
+//  5. Every 15 s, the copy applies its log to a working copy with internal/sendstream.Apply, and takes snapshots only
+//     of the rounds that are still needed.
+//
+// # The steps of a takeover
+//
+//  1. On the leader, agent/leader/copies.judge finds that the writer's machine is lost. fsm/state/handover.Next raises
+//     the volume's generation.
+//  2. Each copy stops taking rounds of the old generation, applies its log, and reports its newest round. When all
+//     confirmers have reported, fsm/state/handover.World.chooseRound takes the newest one.
+//  3. holder.handOver sends that round to the next writer, which makes its writable files from it.
+//  4. The leader submits a job that moves the volume's label to the new writer's node, and the swarm starts the apps
+//     there.
+//  5. When the old writer hears of the generation, holder.stopWriting stops its apps and puts its files aside. Until
+//     then the other machines drop the traffic of its containers.
+//
+// A planned move takes the same steps, but begins with the old writer's last round.
+//
 // # Clones
 //
 // A restore builds its files in a clone on the writer, while the apps serve. The clone then becomes a round that counts as
@@ -29,6 +58,9 @@
 // A repair never gives up what may be the last good bytes. A damaged writer is rebuilt only after the volume has moved
 // to a sound copy. If two machines have readable but different files, nothing says which is right, so the copy is
 // rebuilt and keeps its files aside. A damaged copy takes over only if no sound one can run the apps.
+//
+// A damaged copy is found by checker.keepScrubbing and Service.inspect. It is then rebuilt by sender.rebuild on the
+// writer, and by machine/btrfs.Volume.Replace.
 //
 // # Room
 //

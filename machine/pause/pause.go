@@ -3,6 +3,8 @@
 // this process. The package never resumes a container that somebody else has paused.
 //
 // It must not know volumes, nor what happens during the pause.
+//
+// Pause.hold and Pauser.Run ensure that a pause ends without any server or runner.
 package pause
 
 import (

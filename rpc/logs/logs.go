@@ -3,6 +3,17 @@
 // by time. It follows instances that join, and those that move from node to
 // node. It holds no lines beyond what the merge needs: a reader that is too slow
 // gets gaps. A call that looks back first gets the history from the disks of all nodes.
+//
+// # The way of a log line
+//
+//  1. entrypoint/uplink.Outputs reads the line from the app's pipe and writes it to the container's output. It also
+//     adds the line to a ring buffer, entrypoint/uplink.LogBuffer.
+//  2. The instance's stream carries the line to the home node, where rpc/session/instance.Registry keeps a second ring
+//     buffer.
+//  3. Service.Stream runs on the node that "waypoint logs" is connected to. It reads the buffers of all home nodes, and
+//     the requests in each node's agent/edge/accesslog.Log, and merges them by time.
+//  4. Independently of readers, internal/logs/collect.Collector passes the line to internal/logs/history.Store and
+//     internal/logs/drain.Drains. historyReader searches the history of all nodes.
 package logs
 
 import (

@@ -2,6 +2,27 @@
 // and one Driver takes all swaps through their steps.
 //
 // The package must not know deployments. Its caller stops and starts the apps.
+//
+// # A swap of data
+//
+// Restores, rollbacks, reverts, upgrades of databases and "waypoint volume cp -replace" all replace data in the same
+// way. Each volume or database has a Swap, and Driver.Run takes them through three steps.
+//
+//  1. Fetch puts the other data beside the present data, while the apps serve. A database comes from
+//     runner/databases.Job.createFrom. If anything cannot be fetched, nothing is installed.
+//  2. The caller's Frame stops the apps, as runner.atomically does, and Install exchanges the data. The present data is
+//     kept: a database under another name, and files in a snapshot or in another volume.
+//  3. Discard removes the spares after any outcome. If the runner is lost, the next job repeats all three steps.
+//
+// The spare of a volume with copies is a machine/btrfs.Clone on its writer. It begins as the backup's cached snapshot,
+// or as the present files under restic, and the journal is replayed on it. The sealed clone reaches the copies as a
+// difference, and is installed like any snapshot. Until fsm/state.MakesClones holds, such a volume's spare is a Docker
+// volume, as for plain ones.
+//
+// "waypoint restore" has no swap of its own. rpc/history.Service.PlanRestore chooses a backup, and returns the question
+// and the jobs, which the command line or the web UI submits.
+//
+// Add a new swap to TestEveryStepFailsOnce, which fails each of its calls to the cluster and to the engine.
 package data
 
 import (

@@ -5,6 +5,9 @@
 //
 // It implements the part of the OCI distribution specification that is needed to push, pull and list
 // tags. It must not know how images are built or run.
+//
+// An image is on two machines before its push ends, if the cluster has two. The method handler.putManifest ensures
+// that.
 package images
 
 import (

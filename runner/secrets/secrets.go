@@ -1,5 +1,8 @@
 // Package secrets gets the values of a project file's variables that have "generate" or "command". It decides when a
 // generated secret gets a new value, and runs commands. It must not know what the values are used for.
+//
+// A generated secret changes only if a user gives a value or asks for one. The functions plan and fsm.secretsUpdate
+// ensure that.
 package secrets
 
 import (

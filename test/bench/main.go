@@ -16,6 +16,17 @@
 //
 // Figures of a shared machine drift: each is the median of its rounds, with the
 // lowest and the highest beside it.
+//
+// # What has been tried
+//
+//   - Profile-guided optimization saves a tenth of the CPU time of reads, and nothing on writes and large pages.
+//   - Larger batches, TLS records and buffers gain at most 7% for URLs. splice is not used, because a container that
+//     has handed a connection over could make it block.
+//   - Larger groups of snapshots gain nothing for many busy volumes, which are limited by CPU time. The kernel's
+//     snapshots take a quarter of it, and sending and receiving about an eighth each.
+//   - PostgreSQL ends a WAL segment in 4 ms, but the next commit waits 0.1 to 0.2 s while the unused rest passes
+//     wireguard-go. Segments cannot be smaller than 1 MiB, and a longer queue of the tunnel gains little.
+//   - A hold is mostly waiting, because the changed apps must run for 10 s.
 package main
 
 import (

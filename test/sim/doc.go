@@ -22,6 +22,12 @@
 //
 //	go test ./test/sim -run=TestSeeds -seed=17
 //
+// With -v -trace, that command prints the steps even if the run passes. Without flags, the test runs the fixed seeds of
+// "make test". "make faults" runs 10,000 new seeds, and new seeds for the model of handovers in fsm/state/handover.
+// This command runs many seeds, about 2,000 a minute:
+//
+//	go test ./test/sim -run=TestSeeds -seed=1 -seeds=10000 -timeout=1h
+//
 // It must not decide anything that the state machine or the leader decides. It leaves out Raft, the network, plain
 // volumes, instances, and the members of databases, and cannot show a fault in the runner's own code.
 package sim

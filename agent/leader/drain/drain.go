@@ -13,6 +13,25 @@
 // A machine that is new, or back after a power loss, gets its share, 30 s after its runner has connected. This
 // happens once in each boot, and the leader gives up after four failed jobs. Databases that lack a member then get
 // one on the machine.
+//
+// # The reboot of a machine
+//
+// The example is "waypoint machine reboot b".
+//
+//  1. rpc/machine.Service.Drain refuses if rpc/diagnosis/check.Blockers finds something that would stop. Otherwise
+//     fsm.machineDrain records the drain, and postpones it while fsm/state.Tx.DelayingDrain finds jobs. From here on,
+//     the command only watches.
+//  2. On the leader, next decides in each round what is left to do. The leader drains the machine's server, and submits
+//     jobs in which runner/drain.Run replaces the machine's instances.
+//  3. Meanwhile, database/maintenance.Run hands the machine's primaries over to other members.
+//  4. When nothing is left, fsm.machineProgress marks the machine as drained. rpc/machine.Service.Watch tells the
+//     machine service, and machine.Service.rebootIfDue reboots.
+//  5. The machine service reports a new boot, so fsm.noteBoot lets the machine resume. The leader ends the drain when
+//     the machine has its work back.
+//
+// Several machines reboot in a round of agent/leader/patch, which starts one such drain after the other. A machine that
+// is lost gets no drain: PlanEvacuations submits a job, in which runner/drain.run.evacuate makes the swarm replace its
+// instances.
 package drain
 
 import (

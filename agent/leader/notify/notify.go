@@ -19,6 +19,8 @@
 //   - If a target rejects the content of a message, that message is dropped after 5 attempts.
 //   - A target has 2 minutes to answer, or 20 seconds for a test message. If the target takes a message but does not
 //     answer, the message may have arrived, so it is sent at most 3 times.
+//
+// An event is queued once for each target, also when the leader changes, which fsm.notifyAlerts ensures.
 package notify
 
 import (

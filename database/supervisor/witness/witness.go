@@ -12,6 +12,9 @@
 // replica that is promoted, and Patroni changes that replica only by a comparison in the lock.
 //
 // The package must not know how PostgreSQL is observed, stopped or promoted.
+//
+// A replica releases a primary's lock only with that primary's permit, and after the time at which the primary stops
+// itself. The functions decidePermit and decideRelease ensure that, and a property test checks it.
 package witness
 
 import (

@@ -5,6 +5,9 @@
 // So at least one of the two notices the other.
 //
 // It must not know what the uses are, nor when deployments sleep.
+//
+// Together with agent/leader/sleep.decide and fsm.deploymentsSleep, this order of steps ensures that no app is stopped
+// for sleep while a server that the leader reaches has a request at it, or at one of its callers.
 package activity
 
 import (

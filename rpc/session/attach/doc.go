@@ -4,6 +4,8 @@
 // until the cluster has answered.
 //
 // It must not know what is attached, gRPC servers, Raft or other nodes.
+//
+// If the record of one instance or runner cannot be written, Recorder does not delay the records of the others.
 package attach
 
 import (

@@ -3,6 +3,9 @@
 // only encrypted files, and stores them so that "restic --repo FOLDER" can read them without it.
 //
 // It must not know jobs, nor when backups are made.
+//
+// A backup to other machines passes through agent/leader/backups.Scheduler.Run, runner/volumes.Job.Backup, Remote.Use,
+// rpc/volume.Service.Connect, Serve and fsm.volumeReport, in this order.
 package keeper
 
 import (
