@@ -101,7 +101,7 @@ func helpCommand() *cli.Command {
 	f.String(&manDir, "man", "", complete.PredictDirs("*"),
 		"write the help of all commands to this directory (`dir`) as man pages")
 	f.String(&query, "search", "", complete.PredictAnything,
-		"list the topics and commands that mention all of these `words`")
+		"list the topics and commands that mention all of these `words`, or their synonyms")
 	return &cli.Command{
 		Synopsis: "Show the help of a command, or a topic of the manual",
 		Args:     "[COMMAND | TOPIC | all | topics [TOPIC]]",

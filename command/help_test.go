@@ -84,3 +84,28 @@ func TestHelpSearchesTopicsAndCommands(t *testing.T) {
 	}
 	w.Fails(cli.ExitFailure, `mentions "nohup xyzzy"`, "help", "-search", "nohup", "xyzzy")
 }
+
+func TestHelpFindsTheWordsThatPeopleTry(t *testing.T) {
+	const firstLines = 6 // three results
+	w := newTestEnv(t)
+	for query, want := range map[string]string{
+		"how do I delete a project?": "deploying: Delete a project",
+		"one off command":            "logs: Run a one-off command",
+		"add user":                   "access: Invite somebody",
+		"unattended":                 "monitoring: Leave a cluster unattended",
+		"cron":                       "logs: Run a command on a schedule",
+		"env vars":                   "configuration: Configuration and secrets",
+		"custom domain":              "domains: Give an app its own domain",
+		"zero downtime":              "deploying: Deploying",
+		"pitr":                       "restore: Choose a time",
+		"failover":                   "volumes: When a machine is lost",
+		"lost token":                 "access: If you are locked out",
+		"2fa":                        "access: Passkeys",
+	} {
+		found, _ := w.Succeeds(strings.Fields("help -search " + query)...)
+		lines := strings.SplitAfter(found, "\n")
+		if best := strings.Join(lines[:min(len(lines), firstLines)], ""); !strings.Contains(best, want+"\n") {
+			t.Errorf("the best results for %q lack %q:\n%s", query, want, best)
+		}
+	}
+}

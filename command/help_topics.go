@@ -8,11 +8,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/manual"
 	"waypoint/docs"
-	"waypoint/errs"
 )
-
-// maxMatches is how many results a search prints.
-const maxMatches = 15
 
 const connectionHelp = `Without these flags, a command uses the context that "waypoint machine init" or
 "waypoint login" has saved. ` + cli.EnvironmentHelp
@@ -83,38 +79,4 @@ func listTopics(m *manual.Manual) string {
 		b.WriteString("\n")
 	}
 	return b.String() + "Search all topics and commands: waypoint help -search WORD\n"
-}
-
-func searchHelp(env *cli.Env, query string) error {
-	if query == "" {
-		return cli.Usagef("-search needs a word")
-	}
-	m, err := loadManual()
-	if err != nil {
-		return err
-	}
-	var sections []manual.Section
-	for _, topic := range m.Topics {
-		sections = append(sections, m.Sections(topic)...)
-	}
-	for _, e := range commands() {
-		if !e.Hidden {
-			c := e.New()
-			sections = append(sections,
-				manual.Section{Command: "waypoint help " + e.Name, Heading: c.Synopsis, Text: c.HelpText(e.Name)})
-		}
-	}
-	matches := manual.Search(sections, query)
-	if len(matches) == 0 {
-		return errs.New(errs.NotFound, `no topic or command mentions %q: try other words, or "waypoint help topics"`, query)
-	}
-	var b strings.Builder
-	for _, match := range matches[:min(len(matches), maxMatches)] {
-		fmt.Fprintf(&b, "%s: %s\n    %s\n", match.Command, match.Heading, match.Line)
-	}
-	if len(matches) > maxMatches {
-		fmt.Fprintf(&b, "\nThese are the best %d of %d matches. Add a word to get fewer.\n", maxMatches, len(matches))
-	}
-	_, err = fmt.Fprint(env.Stdout, b.String())
-	return err
 }

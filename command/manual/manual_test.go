@@ -61,7 +61,7 @@ func TestSearchNeedsAllWordsAndPrefersHeadings(t *testing.T) {
 		{Heading: "Sizes", Text: "A disk.\nA full disk.\n"},
 		{Heading: "Disks", Text: "Buy one.\n"},
 		{Heading: "The disk is full"},
-	}, "FULL disk")
+	}, "FULL disk", nil)
 	if len(matches) != 2 || matches[0].Heading != "The disk is full" || matches[1].Line != "A full disk." {
 		t.Errorf("the matches are %v", matches)
 	}
