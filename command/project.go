@@ -139,15 +139,15 @@ func projectDestroyCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Delete a project, or one of its apps",
 		Args:     "NAME",
-		Help: `This also deletes the project's records, its configuration variables and the passwords of its
-backups. It fails while the project has deployments: run "waypoint destroy" first. If the cluster has a bucket, the
-command first makes a last backup of each workspace that has data.
+		Help: `The command deletes the project with its records, its configuration variables and the passwords of its
+backups. It fails while the project has deployments, databases or previews: run "waypoint workspace destroy" for each
+workspace first. If the cluster has a bucket, the command makes a final backup of each workspace that still has data.
 
-Its volumes stay. Tokens and rules of single sign-on that are limited to it are suspended, except for your own
-token until somebody else takes the name. A new project of this name gets none of these without "waypoint
-project apply -inherit".
+Remaining volumes are kept. Tokens and single sign-on rules that are limited to the project are suspended. Your own
+token keeps working until somebody else takes the project's name. A new project with this name gets none of these,
+unless you run "waypoint project apply -inherit".
 
-With -app, only that app is deleted, with its records, variables and hostnames; volumes stay. Remove it from the
+With -app, only that app is deleted, with its records, variables and hostnames; volumes are kept. Remove it from the
 project file too, or the next "waypoint up" registers it again.`,
 		Examples: `waypoint project destroy hello
 			waypoint project destroy shop -app=example`,
