@@ -3,6 +3,7 @@ package policy_test
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -60,30 +61,40 @@ func TestTheDocumentShowsWhoMayCallWhat(t *testing.T) {
 	}
 }
 
-// markdown returns the table: a row for the methods of a service that the same callers may call.
+// markdown returns the table: a row for all methods that the same callers may call.
 func markdown(t *testing.T) string {
 	table, err := policy.Load()
 	must.NoError(t, err)
-	type row struct{ service, callers string }
-	var rows []row
-	methods := map[row][]string{}
+	rows := map[string]methodsByService{}
 	for _, name := range table.Methods() {
 		service, method, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
 		if !strings.HasPrefix(service, "waypoint.") || service == "waypoint.node.NodeService" {
 			continue // between servers, and the standard ones
 		}
-		r := row{service[strings.LastIndex(service, ".")+1:], callers(table.Lookup(name))}
-		if methods[r] == nil {
-			rows = append(rows, r)
+		service = service[strings.LastIndex(service, ".")+1:]
+		who := callers(table.Lookup(name))
+		if rows[who] == nil {
+			rows[who] = methodsByService{}
 		}
-		methods[r] = append(methods[r], method)
+		rows[who][service] = append(rows[who][service], method)
 	}
 	var b strings.Builder
-	b.WriteString("| service | methods | callers |\n|---|---|---|\n")
-	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", r.service, strings.Join(methods[r], ", "), r.callers)
+	b.WriteString("| callers | services and methods |\n|---|---|\n")
+	for _, who := range slices.Sorted(maps.Keys(rows)) {
+		fmt.Fprintf(&b, "| %s | %s |\n", who, rows[who])
 	}
 	return b.String()
+}
+
+type methodsByService map[string][]string
+
+// String returns a list such as "Auth: Invite, ListTokens; Cluster: Members".
+func (m methodsByService) String() string {
+	var lists []string
+	for _, service := range slices.Sorted(maps.Keys(m)) {
+		lists = append(lists, service+": "+strings.Join(m[service], ", "))
+	}
+	return strings.Join(lists, "; ")
 }
 
 // callers names who may call a method: users by their roles.

@@ -44,9 +44,11 @@ func documented(t *testing.T) map[string][]string {
 	table, _, _ = strings.Cut(table, "<!-- end -->")
 	callers := map[string][]string{}
 	for line := range strings.Lines(table) {
-		if cells := strings.Split(strings.Trim(line, "| \n"), " | "); len(cells) == 3 {
-			for method := range strings.SplitSeq(cells[1], ", ") {
-				callers[cells[0]+"/"+method] = strings.Split(cells[2], ", ")
+		who, services, _ := strings.Cut(strings.Trim(line, "| \n"), " | ")
+		for list := range strings.SplitSeq(services, "; ") {
+			service, methods, _ := strings.Cut(list, ": ")
+			for method := range strings.SplitSeq(methods, ", ") {
+				callers[service+"/"+method] = strings.Split(who, ", ")
 			}
 		}
 	}
