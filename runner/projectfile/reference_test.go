@@ -71,8 +71,15 @@ func blocksText(t *testing.T) string {
 
 func pluginsText(t *testing.T) string {
 	var text strings.Builder
+	describedIn := map[string]string{} // the title of the first plugin with the same blocks, by their description
 	for _, s := range pluginSections(t) {
-		fmt.Fprintf(&text, "## %s\n\n%s\n%s%s", s.title, s.about, s.types.table(t, s.body), s.types.nested(t, s.body))
+		blocks := s.types.nested(t, s.body)
+		if title, ok := describedIn[blocks]; ok {
+			blocks = fmt.Sprintf("The blocks are the same as in %s.\n\n", title)
+		} else if blocks != "" {
+			describedIn[blocks] = s.title
+		}
+		fmt.Fprintf(&text, "## %s\n\n%s\n%s%s", s.title, s.about, s.types.table(t, s.body), blocks)
 	}
 	return strings.TrimSpace(text.String()) + "\n"
 }
