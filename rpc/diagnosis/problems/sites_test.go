@@ -15,7 +15,7 @@ func TestWhichRequestsMakeASiteFail(t *testing.T) {
 	}{
 		"errors for a minute":  {requests{bad, bad, bad, bad, good}, "40 of the last 40 requests got a server error"},
 		"most go wrong":        {requests{mixed, {answered: 6, failed: 4}, mixed, mixed}, "28 of the last 40 requests got a server error or no response"},
-		"visitors still wait":  {requests{none, none, none, waits}, "4 of the last 4 requests got no answer"},
+		"visitors still wait":  {requests{none, none, none, waits}, "4 of the last 4 requests got no response"},
 		"only a monitor comes": {requests{one, none, none, one, none, none, one}, "3 of the last 3 requests got a server error"},
 		"two requests":         {steps: requests{one, none, none, one}},
 		"one burst":            {steps: requests{none, none, none, bad}},
