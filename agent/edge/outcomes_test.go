@@ -155,7 +155,7 @@ func TestASiteThatFailsOrHangsForAMinuteIsAProblem(t *testing.T) {
 	s := newSampledSite(t)
 	for want, visit := range map[string]func(){
 		"a server error": func() { s.get("http://web.localhost/500") },
-		"no answer":      func() { s.open("GET /hang", "", "") },
+		"no response":    func() { s.open("GET /hang", "", "") },
 	} {
 		for range 4 {
 			s.hasProblem("")
