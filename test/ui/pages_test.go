@@ -36,7 +36,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	} {
 		look(b, name, path, `document.querySelector("h1") !== null`)
 	}
-	look(b, "cluster", "/cluster", `/Drain loki\W+Fails/.test(document.querySelector("[aria-labelledby=logs]")?.textContent)`)
+	look(b, "cluster", "/cluster", `/Drain loki\W+Failing/.test(document.querySelector("[aria-labelledby=logs]")?.textContent)`)
 	look(b, "app", "/p/hello/web", `document.querySelector("td[data-label=Memory]")?.innerText.includes("MiB") === true`)
 	look(b, "history", "/p/hello/web/history", `document.querySelector(".plot[aria-label^='Memory: peak'] path") !== null`)
 	b.expect("beforeunload") // nobody has touched the page
