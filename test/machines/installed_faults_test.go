@@ -169,10 +169,11 @@ func serveUntilCleanup(t *testing.T, server io.Closer, serve func() error) {
 	})
 }
 
-// logState logs the last lines of the database, and of the servers and runners that still have a machine.
+// logState logs the last lines of the database, and the swarm's tasks and the last lines of the servers and runners that
+// still have a machine.
 func (in *installation) logState(t *testing.T) {
 	for name := range in.machines {
-		script := "tail -n 40 /run/units/*.log"
+		script := "timeout 10 sh -c 'docker service ps --no-trunc $(docker service ls --quiet)' || true\ntail -n 40 /run/units/*.log"
 		if name == laptop {
 			script = "waypoint logs -app=db -n=40"
 		}
