@@ -129,7 +129,7 @@ test-all: testall ## as root, for hours: all tests that "ci" leaves out; continu
 	@exec $(testall) -suites="$${SUITES:-}" -run="$${RUN:-}" $(if $(FRESH),-fresh) $(if $(SUITES),,-changed)
 
 .PHONY: test-release
-test-release: testall ## as root, for two hours: the tests of the guarantees, with drawn trials; continues the last run (FRESH=1, SEED=n, RUN=Redis, TABLE=1)
+test-release: testall ## as root, for three hours: the tests of the guarantees, with drawn trials; continues the last run (FRESH=1, SEED=n, RUN=Redis, TABLE=1)
 	@exec $(testall) -release -results=bin/test-release -seed="$(SEED)" -run="$${RUN:-}" $(if $(FRESH),-fresh)
 
 .PHONY: testall testsum
