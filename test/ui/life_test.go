@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
@@ -132,6 +134,16 @@ func opensAConsole(b *browser, password string) {
 	}
 }
 
+// countWebSockets gives each later page the variable webSockets, which is how many it has opened.
+func countWebSockets(b *browser) {
+	const script = `window.webSockets = 0;
+		WebSocket = class extends WebSocket { constructor(address) { super(address); webSockets++; } };`
+	b.do("count WebSockets", chromedp.ActionFunc(func(ctx context.Context) error {
+		_, err := page.AddScriptToEvaluateOnNewDocument(script).Do(ctx)
+		return err
+	}))
+}
+
 func deletesTheSite(b *browser) {
 	h := mouse{}
 	b.do("open the workspace", chromedp.Navigate(b.base+"/p/diary?workspace=staging"))
@@ -147,8 +159,10 @@ func deletesTheSite(b *browser) {
 	// A link to the last step deletes nothing, and its button spares a project that still has apps.
 	b.expect("status of 409")
 	b.do("follow a link", chromedp.Navigate(b.base+"/projects/diary/delete/progress?step=destroy"))
+	countWebSockets(b)
 	h.press(b, "Delete the project")
 	b.reaches("has changed since you confirmed")
+	b.poll("webSockets === 0") // A live update would replace the error with the button.
 
 	b.do("open the project", chromedp.Navigate(b.base+"/p/diary"))
 	h.press(b, "Delete project")

@@ -183,7 +183,17 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, v *view, err error
 			`This page retries automatically. If the problem persists, "waypoint status" shows why.`)
 	}
 	w.WriteHeader(status(err))
-	s.render(w, "error", v, struct{ Status, Message string }{http.StatusText(status(err)), message(err)})
+	s.render(w, "error", v, errorPage{
+		Status:      http.StatusText(status(err)),
+		Message:     message(err),
+		AnswersForm: r.Method == http.MethodPost,
+	})
+}
+
+// errorPage says why a request has failed.
+type errorPage struct {
+	Status, Message string
+	AnswersForm     bool // so the page gets no live updates, which would replace the error with the form
 }
 
 // message is the text of an error for users.

@@ -101,12 +101,14 @@ cleanOutputs();
 document.querySelectorAll("pre.plain").forEach((log) => { log.scrollTop = log.scrollHeight; });
 
 const live = document.getElementById("live");
-if (!document.querySelector("[data-stream]")) {
+// The error of a form must stay. An update would replace it with the page that has the same address.
+const showsErrorOfForm = () => document.querySelector("[data-answers-form]") !== null;
+if (!document.querySelector("[data-stream]") && !showsErrorOfForm()) {
 	// An update leaves open what the user has opened.
 	const callbacks = { beforeAttributeUpdated: (name) => name !== "open" };
 	new Connection({
 		message({ html }) {
-			if (!html) return;
+			if (!html || showsErrorOfForm()) return;
 			// The answer to a refused form brings a new live region.
 			Idiomorph.morph(document.getElementById("live"), html, { morphStyle: "innerHTML", callbacks });
 			cleanOutputs();
