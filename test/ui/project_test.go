@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/input"
@@ -71,12 +70,19 @@ func deployStore(t *testing.T) {
 	run("preview", "up", "7", "-title=A <b>bold</b> cart", "-branch=cart<i>", "-link=https://git.example.com/store/pulls/7")
 }
 
-func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
-	deployStore(t)
+// addressOfStore asks the cluster for the URL of the app web, because its hostname depends on which names were free.
+func addressOfStore(t *testing.T, workspace string) *url.URL {
+	t.Helper()
 	var status deploymentpb.StatusResponse
-	must.NoError(t, site.Query(t.Context(), &status, "status", "-project=store", "-app=web", "-workspace=default"))
+	must.NoError(t, site.Query(t.Context(), &status, "status", "-project=store", "-app=web", "-workspace="+workspace))
 	address, err := url.Parse(status.GetApps()[0].GetUrls()[0])
 	must.NoError(t, err)
+	return address
+}
+
+func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
+	deployStore(t)
+	address := addressOfStore(t, "default")
 	for _, node := range site.Nodes {
 		_, err := node.Get(t.Context(), address.Host)
 		must.NoError(t, err)
@@ -108,7 +114,8 @@ func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
 	}
 
 	t.Log("a visitor of the preview logs in, and comes back to the same page")
-	preview := strings.Replace(address.String(), ".", "-pr-7.", 1) + "cart?item=1"
+	address = addressOfStore(t, "pr-7")
+	preview := address.String() + "cart?item=1"
 	b = open(t)
 	b.expect("-pr-7.")
 	b.expect("a request to https://127.") // The link leads to the UI of the server that has answered.
