@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -27,16 +28,38 @@ const warnings = `//*[contains(@class, "attention")]//a`
 
 type mouse struct{}
 
-// click scrolls to the element of an XPath expression and clicks where it is. chromedp.Click would wait for ever for an
-// element that the page has replaced meanwhile.
-func (mouse) click(b *browser, path string) {
+// click clicks the element of an XPath expression. Like a person, it tries again if the click has not reached the element,
+// which happens just after a page has loaded.
+func (m mouse) click(b *browser, path string) {
+	b.t.Helper()
+	wait.For(b.t, patience, "a click to reach "+path, func() bool {
+		m.clickOnce(b, path)
+		ctx, cancel := context.WithTimeout(b.ctx, patience)
+		defer cancel()
+		var isLost bool // An error means that the click is replacing the page.
+		if err := chromedp.Run(ctx, chromedp.Evaluate("window.awaitsClick === true", &isLost)); err != nil || !isLost {
+			return true
+		}
+		b.t.Logf("a click has not reached %s", path)
+		return false
+	})
+}
+
+// clickOnce scrolls to the element and clicks where it is. chromedp.Click would wait for ever for an element that the page
+// has replaced meanwhile.
+func (mouse) clickOnce(b *browser, path string) {
 	b.t.Helper()
 	b.poll(fmt.Sprintf(`(() => {
-		const element = document.evaluate(%q, document).iterateNext();
+		const find = () => document.evaluate(%q, document).iterateNext();
+		const element = find();
 		element.scrollIntoView({ block: "center", behavior: "instant" });
 		const box = element.getClientRects()[0];
 		window.clickAt = [box.x + box.width / 2, box.y + box.height / 2];
-		return document.readyState === "complete" && element.contains(document.elementFromPoint(...clickAt));
+		if (document.readyState !== "complete" || !element.contains(document.elementFromPoint(...clickAt))) return false;
+		window.awaitsClick = true;
+		const notice = (event) => { if (find()?.contains(event.target)) window.awaitsClick = false; };
+		addEventListener("click", notice, { capture: true, once: true });
+		return true;
 	})()`, path))
 	var at [2]float64
 	b.do("find "+path, chromedp.Evaluate("clickAt", &at))
