@@ -10,6 +10,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/rpc/rpctest"
 )
 
 func TestAVolumeThatNothingMountsDelaysNoRequest(t *testing.T) {
@@ -47,7 +48,7 @@ func TestAnOlderVersionThatStartsAgainMountsItsVolume(t *testing.T) {
 		b.mount("data", 2, nil)
 		b.has(b.send(http.MethodPost), saved)
 		older := b.Store.Read().Deployment("data-1")
-		put(b.cluster, &deploymentpb.Instance{Id: "again", App: older.GetApp(), DeploymentId: older.GetId()})
+		rpctest.Put(b.cluster.Fixture, &deploymentpb.Instance{Id: "again", App: older.GetApp(), DeploymentId: older.GetId()})
 		v := b.send(http.MethodPost)
 		b.asked("data 1 on a") <- nil
 		b.has(v, saved)
@@ -69,7 +70,7 @@ func TestAnAppThatStaysOnALostMachineDelaysNoOtherApp(t *testing.T) {
 			machine := proto.CloneOf(b.Store.Read().Machine("c"))
 			machine.DownSince = timestamppb.Now()
 			machine.Lost = tc.lost
-			put(b.cluster, machine)
+			rpctest.Put(b.cluster.Fixture, machine)
 			v := b.send(http.MethodPost)
 			if tc.waits {
 				b.asked("index 1 on c") <- nil

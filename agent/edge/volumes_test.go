@@ -21,7 +21,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
-	"waypoint/fsm/state"
+	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
 
@@ -40,22 +40,15 @@ func (c *cluster) putVolume(id string, change func(*copiespb.Volume)) {
 	if change != nil {
 		change(v)
 	}
-	put(c, v)
+	rpctest.Put(c.Fixture, v)
 }
 
 // mount records a version of another app of the workspace. The ID of the deployment is APP-VERSION.
 func (c *cluster) mount(app string, version uint64, storage *deploymentpb.Storage) {
-	put(c, &deploymentpb.Deployment{
+	rpctest.Put(c.Fixture, &deploymentpb.Deployment{
 		Id: fmt.Sprint(app, "-", version), Sequence: version, Entrypoint: true, Storage: storage,
 		App: &apppb.Ref{Project: "shop", App: app, Workspace: "default"},
 	})
-}
-
-func put[M state.Row](c *cluster, row M) {
-	_, index := c.Store.Index()
-	entry := c.Store.Begin()
-	state.Put(entry.Command(), row)
-	entry.Commit(index, time.Now())
 }
 
 // beginHandover returns the change that starts a handover from the machine a to b.

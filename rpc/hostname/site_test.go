@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
@@ -86,10 +85,7 @@ func TestRulesAboutCopiesNeedServersThatKnowThem(t *testing.T) {
 	request := &hostnamepb.SetRulesRequest{App: web, Rules: &hostnamepb.Rules{SynchronousReads: true}}
 	_, err := f.sites.SetRules(t.Context(), request)
 	must.NoError(t, err)
-	_, index := f.Store.Index()
-	entry := f.Store.Begin()
-	entry.Command().SetNodeVersion(5)
-	entry.Commit(index, time.Now())
+	f.Change(func(tx *state.WriteTx) { tx.SetNodeVersion(5) })
 	_, err = f.sites.SetRules(t.Context(), request)
 	rpctest.WantError(t, err, errs.Conflict, "release 0.4")
 }

@@ -3,7 +3,6 @@ package hostname_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
@@ -11,6 +10,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/hostname"
 	"waypoint/rpc/rpctest"
@@ -57,11 +57,7 @@ func TestAnOldRunnerEndsNoLogin(t *testing.T) {
 func TestALoginNeedsAllServersToKnowIt(t *testing.T) {
 	f := start(t)
 	meta := f.Store.Meta()
-	entry := f.Store.Begin()
-	change := entry.Command()
-	change.SetCluster(meta.ClusterID, meta.Epoch, 6)
-	change.Commit()
-	entry.Commit(meta.Index, time.Now())
+	f.Change(func(tx *state.WriteTx) { tx.SetCluster(meta.ClusterID, meta.Epoch, 6) })
 	_, err := f.sites.SetLoginRules(t.Context(), &hostnamepb.SetRulesRequest{App: web, Rules: &hostnamepb.Rules{Login: true}})
 	rpctest.WantError(t, err, errs.Unimplemented, "release 0.5")
 }

@@ -58,11 +58,11 @@ func withDatabase(w *world) {
 		}
 		row := proto.CloneOf(w.Store.Read().Database(id))
 		row.Rename = &databasepb.Rename{FirstName: "db", PartnerId: id, Pending: true} // So the next call starts it.
-		put(w, row)
+		rpctest.Put(w.Fixture, row)
 		err = databases.StartReplaced(ctx, data.Databases(j), "db")
 		row = proto.CloneOf(w.Store.Read().Database(id))
 		row.Rename = nil
-		put(w, row)
+		rpctest.Put(w.Fixture, row)
 		return err
 	})
 	w.engine.mu.Lock()
@@ -82,7 +82,7 @@ func withCopies(w *world) {
 	}
 	v := proto.CloneOf(w.Store.Read().Copies(id))
 	v.Phase = copiespb.Volume_PHASE_ACTIVE
-	put(w, v)
+	rpctest.Put(w.Fixture, v)
 	w.engine.provide(v.Source(), nil).content = present
 }
 
@@ -91,7 +91,7 @@ func withPlainVolume(w *world) {
 	record := &deploymentpb.Volume{Workspace: "default", Name: "data", Source: "shop-data", Host: host, Machine: "machine-a", Id: ids.New()}
 	project := proto.CloneOf(w.Store.Read().Project("shop"))
 	project.Volumes = append(project.Volumes, record)
-	put(w, project)
+	rpctest.Put(w.Fixture, project)
 	labels := engine.VolumeLabels(plugin.App{Project: "shop", Workspace: "default"})
 	labels[engine.LabelVolumeID] = record.GetId()
 	w.engine.provide(record.GetSource(), labels).content = present
@@ -136,7 +136,7 @@ func (w *world) checkpoint(jobID, content string) *checkpointpb.Checkpoint {
 		v = proto.CloneOf(v)
 		s := &copiespb.Snapshot{Id: ids.New(), Kind: copiespb.Snapshot_KIND_DEPLOYMENT, Round: &copiespb.Round{}, CreatedAt: timestamppb.Now()}
 		v.Snapshots = append(v.Snapshots, s)
-		put(w, v)
+		rpctest.Put(w.Fixture, v)
 		w.snapshots[s.GetId()] = content
 		c.Volumes[0].Id, c.Volumes[0].SnapshotId = v.GetId(), s.GetId()
 	}
@@ -154,7 +154,7 @@ func (w *world) backup() string {
 	for _, v := range c.GetVolumes() {
 		v.Repository, v.BackupId, v.ToolImage = repository, wanted, "restic"
 	}
-	put(w, c)
+	rpctest.Put(w.Fixture, c)
 	return c.GetId()
 }
 

@@ -219,17 +219,7 @@ func (w *world) keepCopies() {
 		v.Phase = copiespb.Volume_PHASE_ACTIVE
 		v.Confirmers = []string{"b", "c"}
 	}
-	put(w, v)
-}
-
-// put writes a row, but never at the same time as a command.
-func put[M state.Row](w *world, row M) {
-	w.OnApply(func(*commandpb.Command) error {
-		rpctest.Put(w.Fixture, row)
-		return nil
-	})
-	w.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web"}}})
-	w.OnApply(nil)
+	rpctest.Put(w.Fixture, v)
 }
 
 // members runs commands in the members of databases.

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -215,12 +214,11 @@ func (c *nodes) connect(node int, digest v1.Hash, sources ...*source) {
 // deployment records a deployment whose build has pushed an image; digest may be "".
 func (c *nodes) deployment(id, digest string, status deploymentpb.Status) {
 	ref := &apppb.Ref{Project: "p", App: "a", Workspace: "default"}
-	_, index := c.Store.Index()
-	entry := c.Store.Begin()
-	state.Put(entry.Command(), &deploymentpb.Artifact{Id: id, App: ref, Image: &deploymentpb.Image{Digest: digest}})
-	state.Put(entry.Command(), &deploymentpb.Deployment{Id: id, App: ref, ArtifactId: id, Status: status})
-	state.Put(entry.Command(), &recipepb.Recipe{Id: id, App: ref, Origin: &deploymentpb.Origin{Name: "web:1", Digest: id}})
-	entry.Commit(index+1, time.Now())
+	c.Change(func(tx *state.WriteTx) {
+		state.Put(tx, &deploymentpb.Artifact{Id: id, App: ref, Image: &deploymentpb.Image{Digest: digest}})
+		state.Put(tx, &deploymentpb.Deployment{Id: id, App: ref, ArtifactId: id, Status: status})
+		state.Put(tx, &recipepb.Recipe{Id: id, App: ref, Origin: &deploymentpb.Origin{Name: "web:1", Digest: id}})
+	})
 }
 
 // received returns how many bytes of incomplete blobs a machine has.

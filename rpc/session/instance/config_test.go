@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -261,19 +260,12 @@ func TestOneBadValueKeepsTheWholeLastGoodConfig(t *testing.T) {
 
 // putVariables writes variables into the state as a restore does, which refuses none.
 func putVariables(f *rpctest.Fixture, changes ...*configpb.Change) {
-	var once sync.Once
-	f.OnApply(func(*commandpb.Command) error {
-		once.Do(func() {
-			entry, meta := f.Store.Begin(), f.Store.Meta()
-			for _, c := range changes {
-				state.Put(entry.Command(), &configpb.Variable{Scope: c.GetScope(), Name: c.GetName(), Sealed: c.GetSealed(), Version: 1})
-			}
-			entry.Commit(meta.Index, meta.Time)
-		})
-		return nil
+	f.Change(func(tx *state.WriteTx) {
+		for _, c := range changes {
+			state.Put(tx, &configpb.Variable{Scope: c.GetScope(), Name: c.GetName(), Sealed: c.GetSealed(), Version: 1})
+		}
 	})
-	f.Do(&commandpb.Command_Noop{Noop: &commandpb.Noop{}})
-	f.OnApply(nil)
+	f.Do(&commandpb.Command_Noop{Noop: &commandpb.Noop{}}) // It raises the index.
 }
 
 func TestConfigThatIsTooBigIsNotSent(t *testing.T) {
