@@ -28,26 +28,26 @@ const warnings = `//*[contains(@class, "attention")]//a`
 
 type mouse struct{}
 
-// click clicks the element of an XPath expression. Like a person, it tries again if the click has not reached the element,
-// which happens just after a page has loaded.
+// click clicks the element of an XPath expression. Just after a page has loaded, a click may not arrive at all, and is
+// then repeated once. A click that has hit another element may have changed something, so it ends the test.
 func (m mouse) click(b *browser, path string) {
 	b.t.Helper()
-	wait.For(b.t, patience, "a click to reach "+path, func() bool {
-		m.clickOnce(b, path)
-		ctx, cancel := context.WithTimeout(b.ctx, patience)
-		defer cancel()
-		var isLost bool // An error means that the click is replacing the page.
-		if err := chromedp.Run(ctx, chromedp.Evaluate("window.awaitsClick === true", &isLost)); err != nil || !isLost {
-			return true
-		}
-		b.t.Logf("a click has not reached %s", path)
-		return false
-	})
+	outcome := m.clickOnce(b, path)
+	if outcome == clickNotArrived {
+		b.t.Logf("a click on %s has not arrived, and is repeated", path)
+		outcome = m.clickOnce(b, path)
+	}
+	if outcome != "" {
+		b.t.Fatalf("a click has reached %s, want %s", outcome, path)
+	}
 }
 
+// clickNotArrived is the outcome of a click that the page has not seen.
+const clickNotArrived = "nothing"
+
 // clickOnce scrolls to the element and clicks where it is. chromedp.Click would wait for ever for an element that the page
-// has replaced meanwhile.
-func (mouse) clickOnce(b *browser, path string) {
+// has replaced meanwhile. It returns what the click has reached in place of the element, or "".
+func (mouse) clickOnce(b *browser, path string) (outcome string) {
 	b.t.Helper()
 	b.poll(fmt.Sprintf(`(() => {
 		const find = () => document.evaluate(%q, document).iterateNext();
@@ -56,14 +56,25 @@ func (mouse) clickOnce(b *browser, path string) {
 		const box = element.getClientRects()[0];
 		window.clickAt = [box.x + box.width / 2, box.y + box.height / 2];
 		if (document.readyState !== "complete" || !element.contains(document.elementFromPoint(...clickAt))) return false;
-		window.awaitsClick = true;
-		const notice = (event) => { if (find()?.contains(event.target)) window.awaitsClick = false; };
-		addEventListener("click", notice, { capture: true, once: true });
+		window.clickOutcome = %q;
+		window.noticeClick && removeEventListener("click", noticeClick, { capture: true });
+		window.noticeClick = ({ target }) => {
+			const isHit = element.contains(target) || find()?.contains(target);
+			window.clickOutcome = isHit ? "" : target.cloneNode().outerHTML;
+		};
+		addEventListener("click", noticeClick, { capture: true, once: true });
 		return true;
-	})()`, path))
+	})()`, path, clickNotArrived))
 	var at [2]float64
 	b.do("find "+path, chromedp.Evaluate("clickAt", &at))
 	b.do("click "+path, chromedp.MouseClickXY(at[0], at[1]))
+
+	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	defer cancel()
+	if err := chromedp.Run(ctx, chromedp.Evaluate(`window.clickOutcome ?? ""`, &outcome)); err != nil {
+		return "" // The click is replacing the page.
+	}
+	return outcome
 }
 
 func (m mouse) press(b *browser, text string) {
