@@ -49,7 +49,7 @@ func TestServerIsWhoTheAuthoritySays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := startNode(t, ours.Issue(t, tt.name))
 			c := newClient(t, Config{Addrs: []string{n.addr}, CA: tt.ca})
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(20*time.Second))
 			defer cancel()
 			_, err := call(ctx, c)
 			switch {

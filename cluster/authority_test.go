@@ -55,7 +55,7 @@ func (m *member) connects(ca string) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), wait.Scaled(patience))
 	defer cancel()
 	conn, err := c.DialTLS(ctx, m.Self.GetAddr(), "h2")
 	if err == nil {
@@ -91,7 +91,7 @@ func (m *member) callAs(id *pki.Identity) error {
 	cc, err := grpc.NewClient("passthrough:///"+m.Self.GetAddr(), grpc.WithTransportCredentials(credentials.NewTLS(id.Client(m.Self.GetId(), pki.ALPNGRPC))))
 	must.NoError(m.t, err)
 	defer cc.Close()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), wait.Scaled(patience))
 	defer cancel()
 	_, err = nodepb.NewNodeServiceClient(cc).Status(ctx, &nodepb.StatusRequest{}, grpc.WaitForReady(true))
 	return errs.FromStatus(err)

@@ -286,7 +286,7 @@ func TestANodeThatCannotSaveATermStopsInOrder(t *testing.T) {
 			t.Error("it ended without an error")
 		}
 		rest[0].once.Do(rest[0].server.Stop)
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Error("the node did not stop")
 	}
 }

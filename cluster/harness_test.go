@@ -174,7 +174,7 @@ func (m *member) ready() *member {
 	case err := <-m.ended:
 		m.ended <- err // for stop
 		m.t.Fatalf("%s ended: %v", m.cfg.Name, err)
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		m.t.Fatalf("%s is not ready", m.cfg.Name)
 	}
 	return m

@@ -20,6 +20,7 @@ import (
 	"waypoint/database"
 	"waypoint/database/redis"
 	"waypoint/internal/need"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -30,7 +31,7 @@ func TestProxySendsNothingToAMemberBeforeItHasPassedACheck(t *testing.T) {
 			t.Parallel()
 			m := startMember(t)
 			socket := startProxy(t, startResolver(t, unanswered), m.port)
-			deadline := time.After(time.Minute)
+			deadline := time.After(wait.Scaled(time.Minute))
 			for {
 				conn, err := net.Dial("unix", socket)
 				if err == nil { // The proxy may not listen yet.

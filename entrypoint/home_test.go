@@ -259,7 +259,7 @@ func (h *home) openStream(open *execpb.Open) *execStream {
 	case s := <-taken:
 		must.NoError(h.t, s.Send(&execpb.Input{Kind: &execpb.Input_Open{Open: open}}))
 		return &execStream{t: h.t, stream: s}
-	case <-time.After(testTimeout):
+	case <-time.After(wait.Scaled(testTimeout)):
 		h.t.Fatal("nobody takes up the exec session")
 		return nil
 	}

@@ -115,7 +115,7 @@ func start(t *testing.T, o options, argv ...string) *program {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM) // so that it ends its group as well
 		select {
 		case <-p.exited:
-		case <-time.After(testTimeout):
+		case <-time.After(wait.Scaled(testTimeout)):
 			_ = p.cmd.Process.Kill()
 			<-p.exited
 		}
@@ -156,7 +156,7 @@ func (p *program) code() int {
 	p.t.Helper()
 	select {
 	case <-p.exited:
-	case <-time.After(testTimeout):
+	case <-time.After(wait.Scaled(testTimeout)):
 		p.t.Fatal("the entrypoint does not end")
 	}
 	return p.cmd.ProcessState.ExitCode()

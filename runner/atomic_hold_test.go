@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
+	"waypoint/internal/wait"
 	"waypoint/runner"
 )
 
@@ -34,7 +35,7 @@ func TestIndependentAppsStopAndStartTogether(t *testing.T) {
 		select {
 		case send <- struct{}{}:
 		case <-receive:
-		case <-time.After(timeout):
+		case <-time.After(wait.Scaled(timeout)):
 			t.Errorf("%s has waited alone to change to running: %t", version, runs)
 		}
 	}

@@ -89,7 +89,7 @@ func TestPlanIsRecordedBeforeAnythingIsMade(t *testing.T) {
 		if string(data) != "planned" {
 			t.Errorf("the recorded data is %q", data)
 		}
-	case <-time.After(timeout):
+	case <-time.After(wait.Scaled(timeout)):
 		t.Fatal("the deployment has not begun")
 	}
 	stop()

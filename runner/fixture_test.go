@@ -243,7 +243,7 @@ func (b *fixture) start(change func(*runner.Config)) (r *runner.Runner, stop fun
 	stop = b.background(func(ctx context.Context) { _ = r.Run(ctx) })
 	select {
 	case <-r.Attached():
-	case <-time.After(timeout):
+	case <-time.After(wait.Scaled(timeout)):
 		b.Fatal("the runner is not attached")
 	}
 	return r, stop

@@ -192,7 +192,7 @@ func TestLostLeaseRequeuesRepeatableJob(t *testing.T) {
 		if job := b.job(id); job.GetAttempt() != 1 || job.GetState() != jobpb.State_STATE_RUNNING {
 			t.Errorf("job is %v when its attempt stops", job)
 		}
-	case <-time.After(timeout):
+	case <-time.After(wait.Scaled(timeout)):
 		t.Fatal("the attempt continues without a lease")
 	}
 	b.offline.Store(false)
@@ -246,7 +246,7 @@ func TestJobSurvivesLossOfNode(t *testing.T) {
 	go func() { result <- b.watch(1, id, func(text string) { seen <- text }) }()
 	await := func(want string) {
 		t.Helper()
-		for limit := time.After(timeout); ; {
+		for limit := time.After(wait.Scaled(timeout)); ; {
 			select {
 			case text := <-seen:
 				if strings.HasSuffix(text, want+"\n") {
@@ -288,7 +288,7 @@ func TestDrainMovesRunnerAndItsJob(t *testing.T) {
 	}))
 	id := b.submit(b.spec(jobpb.Operation_OPERATION_BUILD))
 	receive(t, begun)
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(timeout))
 	defer cancel()
 	if left := b.nodes[0].runners.Drain(ctx); left != 0 {
 		t.Fatalf("%d runners are left", left)
@@ -332,7 +332,7 @@ func TestStoppedRunnerFailsItsJobAndDetaches(t *testing.T) {
 func TestRunnerWithInvalidTokenReturns(t *testing.T) {
 	b := newFixture(t, 15*time.Second, 1)
 	r := runner.New(runner.Config{Client: b.connect("wp1_bad.token"), Plugins: noopTable(), Logger: b.Logger})
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(timeout))
 	defer cancel()
 	if err := r.Run(ctx); !errs.Is(err, errs.Unauthenticated) {
 		t.Errorf("error is %v", err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -96,7 +97,7 @@ func answers(t *testing.T, addr, head, body string) (list []comparedAnswer) {
 	conn, err := net.Dial("tcp", addr)
 	must.NoError(t, err)
 	defer conn.Close()
-	must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 	text := strings.ReplaceAll(head, "\n", "\r\n") + "\r\nHost: web.localhost\r\nConnection: close\r\n\r\n"
 	if !strings.Contains(head, "Expect") {
 		text += body

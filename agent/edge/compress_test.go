@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"waypoint/api/hostnamepb"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -88,7 +89,7 @@ func TestCompressedPartsArriveAtOnceAndABrokenAnswerHasNoEnd(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		select {
 		case <-next:
-		case <-time.After(limit):
+		case <-time.After(wait.Scaled(limit)):
 			t.Error("the first part has not arrived")
 		}
 		panic(http.ErrAbortHandler)

@@ -22,6 +22,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/ids"
 	"waypoint/internal/need"
+	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -222,7 +223,7 @@ func (c *cluster) app() *app {
 func (c *cluster) program(name string, args ...string) string {
 	c.t.Helper()
 	need.Programs(c.t, name)
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), wait.Scaled(time.Minute))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if exit := new(exec.ExitError); err != nil && !errors.As(err, &exit) {

@@ -16,6 +16,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -84,7 +85,7 @@ func TestClientsThatNameNoHostGetACertificate(t *testing.T) {
 			return "refused"
 		}
 		defer conn.Close()
-		must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+		must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 		fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: web.localhost\r\n\r\n")
 		answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		must.NoError(t, err)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -68,7 +69,7 @@ func TestGRPC(t *testing.T) {
 		"a failure in a conversation": {messages: []string{"one", "two", "fail: it is closed"}, ends: codes.FailedPrecondition},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(limit))
 			defer cancel()
 			stream, err := client.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/app.Echo/Converse")
 			must.NoError(t, err)
@@ -114,7 +115,7 @@ func TestGRPCCallsKeepTheirContext(t *testing.T) {
 		}
 		return status.Error(codes.Unknown, special)
 	})
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "text", "hello", "bytes-bin", "\xab\x00\n"), limit)
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "text", "hello", "bytes-bin", "\xab\x00\n"), wait.Scaled(limit))
 	defer cancel()
 	var header, trailer metadata.MD
 	err := client.Invoke(ctx, "/app.Echo/Fail", wrapperspb.String(""), new(wrapperspb.StringValue), grpc.Header(&header), grpc.Trailer(&trailer))

@@ -219,7 +219,7 @@ func TestPartsOfUploadsArriveAtOnce(t *testing.T) {
 		fmt.Fprintln(conn, part)
 		select {
 		case <-parts:
-		case <-time.After(limit):
+		case <-time.After(wait.Scaled(limit)):
 			t.Fatalf("%q has not arrived", part)
 		}
 	}

@@ -69,7 +69,7 @@ func (s *sampledSite) open(request, header, body string) net.Conn {
 	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: web.localhost\r\n%s\r\n%s", request, header, body)
 	select {
 	case <-s.arrived:
-	case <-time.After(limit):
+	case <-time.After(wait.Scaled(limit)):
 		s.t.Fatalf("%s has not reached the app", request)
 	}
 	return conn

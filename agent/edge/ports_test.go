@@ -126,7 +126,7 @@ func (c *portCluster) callFrom(source string) caller {
 		return caller{Reader: bufio.NewReader(readerFunc(func([]byte) (int, error) { return 0, err })), t: c.t}
 	}
 	c.t.Cleanup(func() { conn.Close() })
-	must.NoError(c.t, conn.SetDeadline(time.Now().Add(limit)))
+	must.NoError(c.t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 	return caller{bufio.NewReader(conn), conn.(*net.TCPConn), c.t}
 }
 
@@ -145,7 +145,7 @@ func (c caller) hearsNothing() {
 	if got, err := c.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("the client has got %q: %v", got, err)
 	}
-	must.NoError(c.t, c.conn.SetReadDeadline(time.Now().Add(limit)))
+	must.NoError(c.t, c.conn.SetReadDeadline(time.Now().Add(wait.Scaled(limit))))
 }
 
 func (c caller) fails(want error) {

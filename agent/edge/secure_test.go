@@ -199,7 +199,7 @@ func (c *cluster) raw(text string) (codes []int) {
 	conn, err := net.Dial("tcp", c.addr)
 	must.NoError(c.t, err)
 	defer conn.Close()
-	must.NoError(c.t, conn.SetDeadline(time.Now().Add(limit)))
+	must.NoError(c.t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 	if _, err := io.WriteString(conn, text); err != nil {
 		c.t.Fatal(err)
 	}

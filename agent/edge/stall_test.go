@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -84,7 +85,7 @@ func TestStalledClientsAreDisconnected(t *testing.T) {
 			if err == nil {
 				t.Errorf("%s%s: for the app it has ended well", tt.protocol, tt.path)
 			}
-		case <-time.After(limit):
+		case <-time.After(wait.Scaled(limit)):
 			t.Errorf("%s%s: it has not ended", tt.protocol, tt.path)
 		}
 		cancel()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -82,7 +83,7 @@ func TestUpgradedConnectionsPassBothWays(t *testing.T) {
 	conn, err := net.Dial("tcp", c.addr)
 	must.NoError(t, err)
 	defer conn.Close()
-	must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 	fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: web.localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 	in := bufio.NewReader(conn)
 	answer, err := http.ReadResponse(in, nil)

@@ -64,7 +64,7 @@ func TestABrokenBodyIsTheClientsFault(t *testing.T) {
 		conn, err := net.Dial("tcp", c.addr)
 		must.NoError(t, err)
 		defer conn.Close()
-		must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+		must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 		fmt.Fprintf(conn, "%s / HTTP/1.1\r\nHost: web.localhost\r\n%s", tt.method, tt.rest)
 		if tt.ends {
 			must.NoError(t, conn.(*net.TCPConn).CloseWrite())

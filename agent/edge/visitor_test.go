@@ -23,6 +23,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/projectpb"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -142,7 +143,7 @@ func TestVisitsEndWithTheirToken(t *testing.T) {
 	conn, err := net.Dial("tcp", c.addr)
 	must.NoError(t, err)
 	defer conn.Close()
-	must.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(limit))))
 	fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n%s\r\n\r\n", host, cookie)
 	if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "101") {
 		t.Fatal(line, err)

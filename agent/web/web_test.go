@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/errs"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
@@ -111,7 +112,7 @@ func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	}
 	select {
 	case <-failed:
-	case <-time.After(time.Minute):
+	case <-time.After(wait.Scaled(time.Minute)):
 		t.Error("the server still writes to a client that does not read")
 	}
 }

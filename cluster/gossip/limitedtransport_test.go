@@ -46,7 +46,7 @@ func TestStreamsAreLimitedInSize(t *testing.T) {
 	must.NoError(t, err)
 	defer conn.Close()
 	const encrypted, claimed = 10, 16 << 20
-	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	conn.SetDeadline(time.Now().Add(wait.Scaled(10 * time.Second)))
 	_, err = conn.Write([]byte{encrypted, claimed >> 24, 0, 0, 0})
 	for total := 0; err == nil; total += 64 << 10 {
 		if total > claimed {

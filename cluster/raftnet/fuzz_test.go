@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -29,7 +30,7 @@ func FuzzStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		before := allocated()
 		peer := listening(t)
-		peer.SetDeadline(time.Now().Add(10 * time.Second))
+		peer.SetDeadline(time.Now().Add(wait.Scaled(10 * time.Second)))
 		if _, err := peer.Write(data); err == nil {
 			// The answers to whole messages, until the transport has seen the end.
 			peer.(*net.TCPConn).CloseWrite()

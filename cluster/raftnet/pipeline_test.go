@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -87,7 +88,7 @@ func next(t *testing.T, s sent) *raft.AppendEntriesRequest {
 	select {
 	case req := <-s.reqs:
 		return req
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Scaled(10 * time.Second)):
 		t.Fatal("nothing was sent")
 		return nil
 	}
@@ -140,7 +141,7 @@ func TestPipelineFailsAfterARefusal(t *testing.T) {
 	}()
 	select {
 	case <-failed:
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Scaled(10 * time.Second)):
 		t.Error("a sender hangs")
 	}
 	if err := p.Close(); err != nil {

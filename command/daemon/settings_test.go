@@ -21,6 +21,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/sdnotify"
+	"waypoint/internal/wait"
 	"waypoint/test/clitest"
 	"waypoint/test/must"
 )
@@ -116,7 +117,7 @@ func systemd(w *clitest.Fixture) *net.UnixConn {
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	must.NoError(w.T, err)
 	w.T.Cleanup(func() { conn.Close() })
-	must.NoError(w.T, conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+	must.NoError(w.T, conn.SetReadDeadline(time.Now().Add(wait.Scaled(20*time.Second))))
 	w.Environ = append(w.Environ, sdnotify.Variable+"="+path)
 	return conn
 }

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -222,7 +223,7 @@ func (n *node) watch(t *testing.T, start int) *bufio.Reader {
 	t.Helper()
 	server := httptest.NewServer(n.routes)
 	t.Cleanup(server.Close)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 	t.Cleanup(cancel)
 	body := fmt.Sprintf(`{"create_request":{"key":"YQ==","start_revision":%d}}`, start)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+"/v3/watch", strings.NewReader(body))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/database/supervisor"
+	"waypoint/internal/wait"
 )
 
 const hangVariable = "WAYPOINT_TEST_HANG"
@@ -46,7 +47,7 @@ func TestASupervisorThatHangsEndsWithItsPrograms(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 			defer cancel()
 			cmd := exec.CommandContext(ctx, os.Args[0])
 			cmd.Env = append(os.Environ(), hangVariable+"="+how)

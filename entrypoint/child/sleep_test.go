@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/entrypoint/files"
+	"waypoint/internal/wait"
 )
 
 func TestTheChildSleepsOnlyWhileANodeCanWakeIt(t *testing.T) {
@@ -47,7 +48,7 @@ func TestTheChildSleepsOnlyWhileANodeCanWakeIt(t *testing.T) {
 				if s.GetAsleep() == asleep && (s.GetPid() == 0) == asleep && s.GetStarts() == starts && s.GetEndedNap() == ended {
 					return
 				}
-			case <-time.After(testTimeout):
+			case <-time.After(wait.Scaled(testTimeout)):
 				t.Fatalf("no report says asleep %t after %d starts and nap %d", asleep, starts, ended)
 			}
 		}
@@ -89,7 +90,7 @@ func awaitHalted(t *testing.T, states <-chan *entrypointpb.ChildState) {
 			if s.GetHalted() {
 				return
 			}
-		case <-time.After(testTimeout):
+		case <-time.After(wait.Scaled(testTimeout)):
 			t.Fatal("no report says that the child has halted")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/entrypointpb"
 	"waypoint/internal/splice"
+	"waypoint/internal/wait"
 	"waypoint/protocol"
 	"waypoint/test/must"
 )
@@ -49,7 +50,7 @@ func TestOnlyTheOwnPortIsOpenIfOthersAreDisabled(t *testing.T) {
 		tunnels.SetPort(own)
 		ctx, cancel := context.WithCancel(t.Context())
 		tunnels.Open(ctx, &entrypointpb.Connect{Port: tt.port}, "")
-		must.NoError(t, node.SetDeadline(time.Now().Add(10*time.Second)))
+		must.NoError(t, node.SetDeadline(time.Now().Add(wait.Scaled(10*time.Second))))
 		var hello entrypointpb.DataHello
 		must.NoError(t, protocol.ReadDataHello(node, &hello))
 		if got := hello.GetRefused(); !strings.Contains(got, tt.refused) || (got == "") != (tt.refused == "") {

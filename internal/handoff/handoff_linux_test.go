@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"waypoint/internal/handoff"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -63,7 +64,7 @@ func promptly(t *testing.T, what string, call func()) {
 	go func() { defer close(returned); call() }()
 	select {
 	case <-returned:
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Fatalf("%s has not returned", what)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -17,7 +18,7 @@ func TestSend(t *testing.T) {
 		listener, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: address, Net: "unixgram"})
 		must.NoError(t, err)
 		defer listener.Close()
-		must.NoError(t, listener.SetReadDeadline(time.Now().Add(10*time.Second)))
+		must.NoError(t, listener.SetReadDeadline(time.Now().Add(wait.Scaled(10*time.Second))))
 		must.NoError(t, Send(address, Reloading(), Status("two\nlines"), Ready))
 		got := make([]byte, 200)
 		n, err := listener.Read(got)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -42,7 +43,7 @@ func await(t *testing.T, joined <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-joined:
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Scaled(10 * time.Second)):
 		t.Fatal("Join has not returned")
 	}
 }
@@ -73,7 +74,7 @@ func TestAFailureEndsBothDirections(t *testing.T) {
 	client, server, joined := join(t)
 	must.NoError(t, server.SetLinger(0)) // closing it resets the connection
 	server.Close()
-	must.NoError(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
+	must.NoError(t, client.SetReadDeadline(time.Now().Add(wait.Scaled(10*time.Second))))
 	if _, err := io.ReadAll(client); os.IsTimeout(err) {
 		t.Fatal("the client's connection is still open")
 	}

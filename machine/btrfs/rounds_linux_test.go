@@ -182,7 +182,7 @@ func TestHolesOfAnySizeArriveQuickly(t *testing.T) {
 	must.NoError(t, file.Truncate(size))
 	writeAt(t, file, []byte("new"), 0)
 	// To read the hole would take minutes.
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(30*time.Second))
 	defer cancel()
 	parent := p.snapshot()
 	var stream bytes.Buffer

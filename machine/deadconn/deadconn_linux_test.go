@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 	"waypoint/test/netns"
 )
@@ -145,7 +146,7 @@ type reader interface {
 func wantFailures(t *testing.T, want error, conns map[string]reader) {
 	var reads sync.WaitGroup
 	for name, conn := range conns {
-		must.NoError(t, conn.SetReadDeadline(time.Now().Add(patience)))
+		must.NoError(t, conn.SetReadDeadline(time.Now().Add(wait.Scaled(patience))))
 		reads.Go(func() {
 			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, want) {
 				t.Errorf("%s: the read has ended with %v, want %v", name, err, want)
@@ -157,7 +158,7 @@ func wantFailures(t *testing.T, want error, conns map[string]reader) {
 
 func wantWorking(t *testing.T, conns map[string]connection) {
 	for name, c := range conns {
-		must.NoError(t, c.near.SetReadDeadline(time.Now().Add(patience)))
+		must.NoError(t, c.near.SetReadDeadline(time.Now().Add(wait.Scaled(patience))))
 		_, writeErr := io.WriteString(c.far, "x")
 		_, readErr := c.near.Read(make([]byte, 1))
 		if err := errors.Join(writeErr, readErr); err != nil {

@@ -65,7 +65,7 @@ func (c *cluster) start(t *testing.T, open *execpb.Open) (execpb.Exec_StartClien
 
 func (c *cluster) startAs(t *testing.T, token string, open *execpb.Open) (execpb.Exec_StartClient, context.CancelFunc) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(2*patience))
 	t.Cleanup(cancel)
 	stream, err := execpb.NewExecClient(c.a.Server.Dial(token)).Start(ctx)
 	must.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/rpc/exec"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -49,7 +50,7 @@ func TestAHoldClosesForwardedConnections(t *testing.T) {
 	})
 	_, token := sessiontest.Deploy(c.f)
 	e := c.attach(t, c.a, token, "", 1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 	defer cancel()
 	caller, err := execpb.NewExecClient(c.a.Server.Dial(c.f.User)).Forward(ctx)
 	must.NoError(t, err)

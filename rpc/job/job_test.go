@@ -20,6 +20,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/rpc/job"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -177,7 +178,7 @@ func TestCancelOfAQueuedJobEndsIt(t *testing.T) {
 // follow watches a job to its end.
 func (b *bench) follow(req *jobpb.WatchRequest, each func(*jobpb.WatchResponse)) (text string, last *jobpb.Job) {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(20*time.Second))
 	defer cancel()
 	stream, err := b.client.Watch(ctx, req)
 	must.NoError(b, err)

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
 	"waypoint/api/nodepb"
+	"waypoint/internal/wait"
 )
 
 // home has three lines of every instance.
@@ -54,7 +55,7 @@ func TestLinesThatWaitWhileTheInstanceMovesAreReadAgain(t *testing.T) {
 		if !slices.Equal(got, []uint64{1, 2, 3}) {
 			t.Errorf("lines %d came", got)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Scaled(10 * time.Second)):
 		t.Error("no lines came")
 	}
 }

@@ -149,7 +149,7 @@ func (r *reader) all() string {
 }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(2*patience))
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/rpc/machine"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -119,7 +120,7 @@ func nextChange(stream grpc.ServerStreamingClient[machinepb.WatchResponse]) (*ma
 
 func TestWatchTellsAMachineItsPeersAndItsDrain(t *testing.T) {
 	s := serveMachines(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 	defer cancel()
 	a := s.as(s.Machine("a", "192.0.2.1"))
 	stream, err := a.Watch(ctx, &machinepb.WatchRequest{})

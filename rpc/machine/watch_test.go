@@ -8,6 +8,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -15,7 +16,7 @@ import (
 func TestWatchTellsOfVolumesAndOfDeposedPeers(t *testing.T) {
 	s := serveMachines(t)
 	id, _ := rpctest.Copies(s.Fixture)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 	defer cancel()
 	s.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: []string{"a"}, Lost: []string{"a"}}})
 	for _, name := range []string{"b", "c"} {

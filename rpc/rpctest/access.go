@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/access"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/rpc/policy"
 )
 
@@ -123,7 +124,7 @@ func refusal(err error) errs.Kind {
 // Call calls a method of any shape with one empty message and returns the error of the first answer. It returns nil if
 // the method answers, or ends its stream without an error.
 func Call(ctx context.Context, conn grpc.ClientConnInterface, method string) error {
-	ctx, cancel := context.WithTimeout(ctx, accessWait)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(accessWait))
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 	if err != nil {

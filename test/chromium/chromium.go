@@ -70,7 +70,7 @@ func AddAuthenticator() chromedp.Action {
 // Do carries out actions.
 func (b *Browser) Do(actions ...chromedp.Action) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, wait.Scaled(patience))
 	defer cancel()
 	must.NoError(b.t, chromedp.Run(ctx, actions...))
 }

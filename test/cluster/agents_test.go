@@ -14,6 +14,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/client"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/testcluster"
@@ -99,7 +100,7 @@ func (g *group) newToken(kind authpb.TokenKind) (text, id string) {
 
 // context ends after limit or with the test.
 func (g *group) context(limit time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(g.t.Context(), limit)
+	ctx, cancel := context.WithTimeout(g.t.Context(), wait.Scaled(limit))
 	g.t.Cleanup(cancel)
 	return ctx
 }

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/entrypointpb"
 	"waypoint/client"
 	"waypoint/errs"
+	"waypoint/internal/wait"
 	"waypoint/test/sessiontest"
 )
 
@@ -26,7 +27,7 @@ func (g *group) awaitSafe(api clusterpb.ClusterClient, node string) *clusterpb.D
 		}
 	}()
 	eventually(g.t, "the node to be safe to stop", func() bool {
-		ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(g.t.Context(), wait.Scaled(10*time.Second))
 		defer cancel()
 		reply, err := api.DrainStatus(ctx, &clusterpb.DrainStatusRequest{Node: node})
 		if err == nil {

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/execpb"
 	"waypoint/client"
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -45,7 +46,7 @@ func (p *processes) dial(first int) *client.Client {
 // names returns the names of nodes by their ids.
 func (p *processes) names() map[string]string {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(p.t.Context(), wait.Scaled(time.Minute))
 	defer cancel()
 	reply, err := clusterpb.NewClusterClient(p.dial(0).Conn()).Members(ctx, &clusterpb.MembersRequest{})
 	p.check(err)
@@ -59,7 +60,7 @@ func (p *processes) names() map[string]string {
 // attach runs an instance of a new deployment.
 func (p *processes) attach() {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(p.t.Context(), wait.Scaled(time.Minute))
 	defer cancel()
 	made, err := harness.RecordDeployment(ctx, p.dial(0).Conn(), &apppb.Ref{Project: "shop", App: "web", Workspace: "default"})
 	p.check(err)

@@ -52,7 +52,7 @@ func runEntrypoint(t *testing.T, addrs []string, ca, token, script string) *wait
 func homeOf(t *testing.T, c *client.Client, good func(nodeID string) bool) (instance, nodeID string) {
 	t.Helper()
 	eventually(t, "an attached instance", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(5*time.Second))
 		defer cancel()
 		reply, err := deploymentpb.NewDeploymentServiceClient(c.Conn()).ListInstances(client.WithStale(ctx), &deploymentpb.ListInstancesRequest{})
 		if err != nil || len(reply.GetInstances()) != 1 {
@@ -126,7 +126,7 @@ func (v *conversation) exchange(pieces int) {
 // await waits until everything has come back.
 func (v *conversation) await() {
 	v.t.Helper()
-	late := time.NewTimer(30 * time.Second)
+	late := time.NewTimer(wait.Scaled(30 * time.Second))
 	defer late.Stop()
 	for {
 		v.mu.Lock()
@@ -173,7 +173,7 @@ func (v *conversation) end() {
 		if err != nil || v.code != 0 {
 			v.t.Errorf("the session ended with %d, %v", v.code, err)
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Scaled(30 * time.Second)):
 		v.t.Fatal("the session does not end")
 	}
 	if !bytes.Equal(v.sent.Bytes(), v.got.Bytes()) {
@@ -185,7 +185,7 @@ func (v *conversation) end() {
 func recorded(t *testing.T, c *client.Client, id, what string, good func(*execpb.Session) bool) {
 	t.Helper()
 	eventually(t, what, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(5*time.Second))
 		defer cancel()
 		reply, err := execpb.NewExecClient(c.Conn()).ListSessions(ctx, &execpb.ListSessionsRequest{})
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/cluster/membership"
 	"waypoint/errs"
+	"waypoint/internal/wait"
 )
 
 // apply makes a project through the nodes at addrs.
@@ -106,7 +107,7 @@ func recoverOneOfThree(t *testing.T, key []byte) {
 	for _, node := range g.Nodes[1:] {
 		select {
 		case <-node.Ended():
-		case <-time.After(time.Minute):
+		case <-time.After(wait.Scaled(time.Minute)):
 			t.Fatalf("%s runs on", node.Name)
 		}
 		if err := node.Stop(); !errors.Is(err, membership.ErrReplaced) {

@@ -28,6 +28,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/internal/token"
 	"waypoint/internal/upload"
+	"waypoint/internal/wait"
 	"waypoint/rpc/policy"
 	"waypoint/test/harness"
 	"waypoint/version"
@@ -107,7 +108,7 @@ func (s *shop) call(ctx context.Context, by member, method, text string) (string
 	s.variables["FENCE"] = by.fence
 	request, answer := dynamicpb.NewMessage(m.Input()), dynamicpb.NewMessage(m.Output())
 	s.check(prototext.Unmarshal([]byte(os.Expand(text, func(name string) string { return s.variables[name] })), request))
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(time.Minute))
 	defer cancel()
 	path := "/" + string(m.Parent().FullName()) + "/" + string(m.Name())
 	stream, err := by.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, path)

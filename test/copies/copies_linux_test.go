@@ -16,6 +16,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/link"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
@@ -181,7 +182,7 @@ func TestOnlyServersConfirmAndOnlyTheWriterSends(t *testing.T) {
 	foreign := testcert.NewCA(t).Issue(t, "server")
 	stranger := link.NewPool(func() *tls.Certificate { return &foreign })
 	defer stranger.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 	defer cancel()
 
 	if _, err := a.client(stranger).Confirm(ctx, ref, grpc.WaitForReady(false)); err == nil {

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/task"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -23,7 +24,7 @@ func TestAFillNeverRunsBesideAnApp(t *testing.T) {
 		t.Helper()
 		select {
 		case c.fills <- struct{}{}:
-		case <-time.After(patience):
+		case <-time.After(wait.Scaled(patience)):
 			t.Fatal("no fill runs")
 		}
 	}

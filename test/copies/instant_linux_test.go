@@ -36,7 +36,7 @@ func (m *machine) pathIn(id, name string) string { return filepath.Join(m.config
 
 func (c *cluster) confirmOnA(id string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), wait.Scaled(patience))
 	defer cancel()
 	_, err := c.machine("a").client(c.edge).Confirm(ctx, &linkpb.Ref{Id: id, Generation: 1, BootId: bootID})
 	must.NoError(c.t, err)

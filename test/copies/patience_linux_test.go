@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/api/linkpb"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -17,7 +18,7 @@ func (c *cluster) postPatiently(name string) (pending int) {
 	v := c.state()
 	writer := c.machine(v.GetWriter())
 	must.NoError(c.t, os.WriteFile(writer.path(name), []byte(name), 0o600))
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), wait.Scaled(2*patience))
 	defer cancel()
 	for ticket := uint64(0); ; pending++ {
 		answer, err := writer.client(c.edge).Confirm(ctx, &linkpb.Ref{

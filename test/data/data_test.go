@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/data"
 	"waypoint/test/harness"
 	"waypoint/test/machines"
@@ -38,7 +39,7 @@ func start(t *testing.T) *data.Site {
 	})
 	if site != nil {
 		t.Cleanup(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(time.Minute))
 			defer cancel()
 			if t.Failed() {
 				t.Log(site.Swarm.Logs(40), site.Logs(ctx, begin))

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/client"
+	"waypoint/internal/wait"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/machines"
@@ -98,7 +99,7 @@ func (s *Site) Deploy(ctx context.Context, example, more string) error {
 }
 
 func (s *Site) up(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(2*patience))
 	defer cancel()
 	if out, err := s.Swarm.Cluster.Command(ctx, "up", "-var=postgres="+dockerd.PostgresMajor()).CombinedOutput(); err != nil {
 		return fmt.Errorf("waypoint up: %w\n%s", err, out)
@@ -120,7 +121,7 @@ func (s *Site) Close(ctx context.Context) error {
 
 // Status returns what "waypoint database status" shows.
 func (s *Site) Status(ctx context.Context) (*databasepb.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(5*time.Second))
 	defer cancel()
 	list, err := databasepb.NewDatabaseServiceClient(s.api.Conn()).ListDatabases(ctx, &databasepb.ListDatabasesRequest{})
 	if err != nil {
@@ -165,7 +166,7 @@ func (s *Site) With(ctx context.Context, role databasepb.Role) (member Member, e
 
 // SQL runs commands in the member's PostgreSQL, as its administrator, and returns their rows.
 func (m Member) SQL(ctx context.Context, commands ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(time.Minute))
 	defer cancel()
 	args := []string{"exec", m.ID, "psql", "--host=/tmp", "--quiet", "--no-align", "--tuples-only", "--set=ON_ERROR_STOP=1"}
 	for _, command := range commands {

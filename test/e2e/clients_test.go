@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/testcert"
@@ -50,7 +51,7 @@ func TestClients(t *testing.T) {
 // client runs a program that "make setup" installs, and returns what it prints.
 func client(t *testing.T, ctx context.Context, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(time.Minute))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	var log strings.Builder

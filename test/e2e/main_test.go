@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"waypoint/internal/need"
+	"waypoint/internal/wait"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -41,7 +42,7 @@ func TestMain(m *testing.M) {
 
 // testContext ends shortly before the test binary's own limit would.
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(5*time.Minute))
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -97,7 +98,7 @@ func copyExample(t *testing.T, c *harness.Cluster, name string, flags ...string)
 func destroyLater(t *testing.T, c *harness.Cluster, flags ...string) {
 	t.Helper()
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(time.Minute))
 		defer cancel()
 		if _, err := c.Run(ctx, append([]string{"destroy", "-auto-approve"}, flags...)...); err != nil {
 			t.Errorf("clean up: %v", err)

@@ -18,6 +18,7 @@ import (
 	"waypoint/database/lock"
 	"waypoint/database/redis"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
 	"waypoint/test/dockerd"
@@ -136,7 +137,7 @@ func (g *redisGroup) run(name string, files map[string]string, args []string) {
 
 // ask sends commands, one in each line, through one connection to the port of Redis in a container.
 func (g *redisGroup) ask(container, commands string) string {
-	ctx, cancel := context.WithTimeout(g.Context(), 45*time.Second)
+	ctx, cancel := context.WithTimeout(g.Context(), wait.Scaled(45*time.Second))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "docker", "exec", "--interactive", "--env=REDISCLI_AUTH="+redisPassword, container, "redis-cli")
 	cmd.Stdin = strings.NewReader(commands + "\n")

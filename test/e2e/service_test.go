@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -105,7 +106,7 @@ func (s *service) isRestarted() bool {
 // await reads what the service reports until it has this state.
 func (s *service) await(state string) {
 	s.t.Helper()
-	must.NoError(s.t, s.manager.SetReadDeadline(time.Now().Add(time.Minute)))
+	must.NoError(s.t, s.manager.SetReadDeadline(time.Now().Add(wait.Scaled(time.Minute))))
 	message := make([]byte, 4096)
 	for {
 		n, err := s.manager.Read(message)

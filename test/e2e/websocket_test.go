@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -98,7 +99,7 @@ func converse(t *testing.T, addr, frames string, piece int) []byte {
 	conn, err := net.Dial("tcp", addr)
 	must.NoError(t, err)
 	defer conn.Close()
-	must.NoError(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(30*time.Second))))
 	fmt.Fprint(conn, "GET /websocket HTTP/1.1\r\nHost: web.localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
 	in := bufio.NewReader(conn)

@@ -80,7 +80,7 @@ func (p *program) end() {
 		_ = syscall.Kill(p.pid(), syscall.SIGTERM)
 		select {
 		case <-p.exited:
-		case <-time.After(testTimeout):
+		case <-time.After(wait.Scaled(testTimeout)):
 			p.t.Errorf("the entrypoint does not end when it is asked to")
 			_ = p.cmd.Process.Kill()
 			<-p.exited
@@ -136,7 +136,7 @@ func (p *program) code() int {
 	p.t.Helper()
 	select {
 	case <-p.exited:
-	case <-time.After(testTimeout):
+	case <-time.After(wait.Scaled(testTimeout)):
 		p.t.Fatal("the entrypoint does not end")
 	}
 	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)

@@ -26,6 +26,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/client"
 	"waypoint/internal/handoff"
+	"waypoint/internal/wait"
 )
 
 // Cluster is a set of node processes and what a user needs to talk to them.
@@ -207,7 +208,7 @@ func (e *CommandError) Error() string {
 // *CommandError.
 func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 	// A first "up" may install the packages of two databases.
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(5*time.Minute))
 	defer cancel()
 	cmd := c.Command(ctx, args...)
 	var stderr strings.Builder
@@ -319,7 +320,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 
 // Stop is Cluster.Close with a minute of its own, for callers whose context may have ended.
 func Stop(c *Cluster) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(time.Minute))
 	defer cancel()
 	return c.Close(ctx)
 }

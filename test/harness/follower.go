@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"waypoint/api/logspb"
+	"waypoint/internal/wait"
 )
 
 // LogReader is a running "waypoint logs -f -json".
@@ -149,7 +150,7 @@ func (f *Follower) Next(ctx context.Context, n int, limit time.Duration, text st
 	for len(f.lines) > 0 { // lines from before this call
 		<-f.lines
 	}
-	timer := time.NewTimer(limit)
+	timer := time.NewTimer(wait.Scaled(limit))
 	defer timer.Stop()
 	var found []string
 	for len(found) < n {

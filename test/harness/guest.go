@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"waypoint/internal/wait"
 )
 
 const (
@@ -129,7 +131,7 @@ func (g *Guest) Await(ctx context.Context, n int, limit time.Duration) error {
 // which means that one node gave no list, call it again.
 func (g *Guest) Missing(ctx context.Context) (missing []Entry, err error) {
 	confirmed := g.Confirmed() // before the list is made
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(10*time.Second))
 	defer cancel()
 	list, err := g.request(ctx, http.MethodGet, "/entries", "", http.StatusOK)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/loopback"
 )
 
@@ -141,7 +142,7 @@ func (n *Node) follow(stdout io.Reader, log *os.File) {
 
 // waitReady reads what the node prints until its last line before it serves.
 func (n *Node) waitReady(ctx context.Context) ([]string, error) {
-	timer := time.NewTimer(60 * time.Second)
+	timer := time.NewTimer(wait.Scaled(60 * time.Second))
 	defer timer.Stop()
 	var lines []string
 	for {

@@ -25,6 +25,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/protocol"
 	"waypoint/test/must"
 	"waypoint/version"
@@ -44,7 +45,7 @@ func (n *nodes) plain(t *testing.T, addr string) *grpc.ClientConn {
 // as returns a context whose calls carry the user token and further headers.
 func (n *nodes) as(t *testing.T, more ...string) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 	t.Cleanup(cancel)
 	return metadata.AppendToOutgoingContext(ctx, append(n.bearer(), more...)...)
 }
@@ -62,7 +63,7 @@ func oversized(t *testing.T, n *nodes) {
 			t.Errorf("a write of %d bytes: %v", size, err)
 		}
 		// Without credentials.
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 		_, err = clusterpb.NewClusterClient(conn).Join(ctx, &clusterpb.JoinRequest{TokenId: "x", Secret: make([]byte, size)})
 		cancel()
 		if err == nil {
@@ -176,7 +177,7 @@ func malformedHeaders(t *testing.T, n *nodes, conn *grpc.ClientConn) {
 		}
 	}
 	for _, token := range []string{"", "Bearer", "Bearer ", "Basic " + n.Token, "Bearer " + n.Token + "x", "Bearer " + strings.Repeat("A", 9000), n.Token} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 		ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderAuthorization, token, protocol.HeaderRanges, protocol.EncodeRanges(protocol.Current()))
 		if _, err := authpb.NewAuthClient(conn).ListTokens(ctx, &authpb.ListTokensRequest{}); !errs.Is(errs.FromStatus(err), errs.Unauthenticated) {
 			t.Errorf("token %.20q: %v", token, err)
@@ -184,7 +185,7 @@ func malformedHeaders(t *testing.T, n *nodes, conn *grpc.ClientConn) {
 		cancel()
 	}
 	for _, ranges := range []string{"", "api=2-1", "api=1-1,api=1-1", "api=99-100", strings.Repeat("a=1-1,", 300)} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 		ctx = metadata.AppendToOutgoingContext(ctx, protocol.HeaderAuthorization, "Bearer "+n.Token, protocol.HeaderRanges, ranges)
 		if _, err := api.Get(ctx, &configpb.GetRequest{}); err == nil {
 			t.Errorf("ranges %.20q are accepted", ranges)
@@ -267,7 +268,7 @@ func replayed(t *testing.T, n *nodes) {
 
 func anonymous(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 	t.Cleanup(cancel)
 	return metadata.AppendToOutgoingContext(ctx, protocol.HeaderRanges, protocol.EncodeRanges(protocol.Current()))
 }

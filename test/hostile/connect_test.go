@@ -21,6 +21,7 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/versionpb"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -60,7 +61,7 @@ func (n *nodes) connectNew(t *testing.T) {
 	t.Helper()
 	for _, addr := range n.Addrs {
 		begin := time.Now()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(patience))
 		_, err := versionpb.NewVersionClient(n.dial(addr).Conn()).Get(ctx, &versionpb.GetRequest{})
 		cancel()
 		if err != nil {
@@ -140,7 +141,7 @@ func otherProtocols(t *testing.T, n *nodes) {
 	} {
 		conn, err := net.Dial("tcp", n.Addrs[target])
 		must.NoError(t, err)
-		conn.SetDeadline(time.Now().Add(patience))
+		conn.SetDeadline(time.Now().Add(wait.Scaled(patience)))
 		speak(conn)
 		_, err = io.Copy(io.Discard, conn)
 		if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/protocol"
 )
 
@@ -123,7 +124,7 @@ const (
 
 // answer reads what comes back on a stream.
 func (r *raw) answer(stream uint32) string {
-	r.SetReadDeadline(time.Now().Add(patience))
+	r.SetReadDeadline(time.Now().Add(wait.Scaled(patience)))
 	for {
 		head := make([]byte, 9)
 		if _, err := io.ReadFull(r, head); err != nil {

@@ -102,7 +102,7 @@ func (h *regularClients) steps(ctx context.Context, what string, steps int, call
 	if ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(patience))
 	defer cancel()
 	begin := time.Now()
 	err := call(ctx)

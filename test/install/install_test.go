@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -24,7 +25,7 @@ func TestInstallScript(t *testing.T) { onMachine(t, "download.sh") }
 // onMachine runs a script of testdata on a throwaway copy of this machine. Its processes end with it.
 func onMachine(t *testing.T, script string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(5*time.Minute))
 	defer cancel()
 	source, err := filepath.Abs("../..")
 	must.NoError(t, err)

@@ -157,7 +157,7 @@ func (e endpoint) renew(lease any) bool {
 // watch returns a function that reads the events up to the first one of that revision or a later one.
 func (e endpoint) watch(create object) (until func(revision int) []any) {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(e.t.Context(), wait.Scaled(patience))
 	e.t.Cleanup(cancel)
 	response, err := e.post(ctx, "watch", object{"create_request": create})
 	must.NoError(e.t, err)

@@ -148,7 +148,7 @@ func (m *member) log() string {
 
 // sql returns the output of a statement, or "" if it fails.
 func (m *member) sql(statement string) string {
-	ctx, cancel := context.WithTimeout(m.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.Context(), wait.Scaled(patience))
 	defer cancel()
 	host, port, _ := net.SplitHostPort(m.addr)
 	out, _ := exec.CommandContext(ctx, m.bin+"/psql", "-XAt", "-h", host, "-p", port, "-U", "postgres", "-c", statement).Output()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/machines"
 	"waypoint/test/must"
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 // TestAnyMachineDies switches off the machine that has built the image, and later that of the leader, during
 // requests through the two others. Containers that are lost run elsewhere, and two machines can deploy.
 func TestAnyMachineDies(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(10*time.Minute))
 	t.Cleanup(cancel)
 	s := start(t, ctx)
 	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "docker")
@@ -141,7 +142,7 @@ func startServersOf(t *testing.T, ctx context.Context, bin string) *machines.Swa
 		if t.Failed() {
 			t.Log(s.Logs(60))
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(time.Minute))
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)

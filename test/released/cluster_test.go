@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 )
 
@@ -21,7 +22,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(&bin, m.Run)) }
 func newCluster(t *testing.T) (context.Context, *harness.Cluster) {
 	t.Helper()
 	c := harness.ForTest(t, bin)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(3*time.Minute))
 	t.Cleanup(cancel)
 	return ctx, c
 }

@@ -20,6 +20,7 @@ import (
 	"waypoint/command/machine/restore"
 	"waypoint/database"
 	"waypoint/internal/bucket/recovery"
+	"waypoint/internal/wait"
 	"waypoint/runner/plugin/image"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
@@ -188,7 +189,7 @@ func (s shop) restoreSite() {
 	admin, err := s.cluster.Dial(0)
 	must.NoError(s, err)
 	defer admin.Close()
-	ctx, cancel := context.WithTimeout(s.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), wait.Scaled(3*patience))
 	defer cancel()
 	cluster := restore.Cluster{Conn: admin.Conn(), Progress: func(site, text string) { s.Logf("%s: %s", site, text) }}
 	sites, err := cluster.RestoreSites(ctx)

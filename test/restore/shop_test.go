@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/internal/wait"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -59,7 +60,7 @@ func (s shop) write(name, text string) {
 }
 
 func (s shop) command(args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(s.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), wait.Scaled(3*patience))
 	s.Cleanup(cancel)
 	return s.cluster.Command(ctx, args...)
 }

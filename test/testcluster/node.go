@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"waypoint/agent"
+	"waypoint/internal/wait"
 )
 
 // Node is a running agent.
@@ -21,7 +22,7 @@ type Node struct {
 // AwaitReady returns when the node serves, with an error if it ends before that
 // or takes longer than a minute.
 func (n *Node) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(startLimit))
 	defer cancel()
 	select {
 	case <-n.Ready():

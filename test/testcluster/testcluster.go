@@ -17,6 +17,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/client"
 	"waypoint/internal/token"
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/loopback"
 )
@@ -132,7 +133,7 @@ func (c *Cluster) joinToken(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, wait.Scaled(startLimit))
 	defer cancel()
 	reply, err := token.CreateJoin(ctx, clusterpb.NewClusterClient(conn.Conn()), &clusterpb.CreateJoinTokenRequest{})
 	return reply.GetText(), err
@@ -146,7 +147,7 @@ func (c *Cluster) awaitVoters(ctx context.Context, n int) error {
 	}
 	defer conn.Close()
 	return harness.Until(ctx, startLimit, func() error {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, wait.Scaled(10*time.Second))
 		defer cancel()
 		reply, err := clusterpb.NewClusterClient(conn.Conn()).Members(ctx, &clusterpb.MembersRequest{})
 		if err != nil {

@@ -99,13 +99,13 @@ func (b *browser) complain(text string) {
 // do carries out actions, and shows the page if they do not succeed in time.
 func (b *browser) do(what string, actions ...chromedp.Action) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, wait.Scaled(patience))
 	defer cancel()
 	err := chromedp.Run(ctx, actions...)
 	if err == nil {
 		return
 	}
-	ctx, cancel = context.WithTimeout(b.ctx, patience)
+	ctx, cancel = context.WithTimeout(b.ctx, wait.Scaled(patience))
 	defer cancel()
 	var at, text string
 	_ = chromedp.Run(ctx, chromedp.Location(&at), chromedp.Text("body", &text)) // for the message only

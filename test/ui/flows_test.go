@@ -69,7 +69,7 @@ func (mouse) clickOnce(b *browser, path string) (outcome string) {
 	b.do("find "+path, chromedp.Evaluate("clickAt", &at))
 	b.do("click "+path, chromedp.MouseClickXY(at[0], at[1]))
 
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, wait.Scaled(patience))
 	defer cancel()
 	if err := chromedp.Run(ctx, chromedp.Evaluate(`window.clickOutcome ?? ""`, &outcome)); err != nil {
 		return "" // The click is replacing the page.

@@ -79,7 +79,7 @@ func TestTheStartPageLeadsThroughTheFirstSteps(t *testing.T) {
 
 	// The command serves the UI itself if the cluster answers slowly.
 	wait.For(t, 2*patience, "a link in the cluster's domain", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(10*time.Second))
 		defer cancel()
 		ui := c.Command(ctx, "ui")
 		ui.Env = append(ui.Env, "SSL_CERT_FILE="+certFile)

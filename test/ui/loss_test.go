@@ -8,6 +8,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -26,7 +27,7 @@ const missing = `(() => {
 // TestPagesOutliveServers keeps a log, a shell and a form open while the server that they came from is
 // killed, and the next one is cut off without a word.
 func TestPagesOutliveServers(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(4*time.Minute))
 	defer cancel()
 	log, shell, form, cluster := open(t), open(t), open(t), open(t)
 	for _, b := range []*browser{log, shell, form, cluster} {

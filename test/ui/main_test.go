@@ -15,6 +15,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 )
 
@@ -35,7 +36,7 @@ func run(m *testing.M) int {
 	if dir == "" {
 		return harness.Main(&dir, func() int { return enter(dir) })
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Scaled(5*time.Minute))
 	defer cancel()
 	stop, err := start(ctx, dir)
 	if err != nil {
@@ -77,7 +78,7 @@ func start(ctx context.Context, dir string) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	runner := c.Command(ctx, "runner", "agent")
 	stop = func() {
-		ending, done := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		ending, done := context.WithTimeout(context.WithoutCancel(ctx), wait.Scaled(time.Minute))
 		defer done()
 		if c.WorkDir != "" {
 			if _, err := c.Run(ending, "destroy", "-auto-approve"); err != nil {

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/volumepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -133,7 +134,7 @@ func TestFailuresAreRepeatedLessAndLessOften(t *testing.T) {
 
 func TestRunQueuesWhenARunnerConnects(t *testing.T) {
 	s := newShop(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 	ended := make(chan error)
 	go func() { ended <- Scheduler{Store: s.Store, Now: time.Now, Logger: s.Logger}.Run(ctx, s.Leader()) }()
 	defer func() { cancel(); <-ended }()

@@ -20,6 +20,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/connlimit"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -105,7 +106,7 @@ type tabConn struct {
 // open opens the WebSocket of a page, and sends its first message.
 func (b *browser) open(path string, first any) *tabConn {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(b.t.Context(), wait.Scaled(10*time.Second))
 	b.t.Cleanup(cancel)
 	conn, _, err := websocket.Dial(ctx, "ws"+strings.TrimPrefix(b.address, "http")+path, &websocket.DialOptions{
 		HTTPClient: b.Client, HTTPHeader: http.Header{"Origin": {b.address}},

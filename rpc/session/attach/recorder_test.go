@@ -85,7 +85,7 @@ func TestFailingCommandsDoNotDelayOtherKeys(t *testing.T) {
 		select {
 		case err := <-done:
 			must.NoError(t, err)
-		case <-time.After(patience):
+		case <-time.After(wait.Scaled(patience)):
 			t.Fatalf("command %d is not applied", i)
 		}
 	}
@@ -176,7 +176,7 @@ func TestBusyKeysDoNotDelayOthers(t *testing.T) {
 	r.Add("k", command("k"), func(error) { close(done) })
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Error("the command is not applied")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/internal/window"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -68,7 +69,7 @@ func (s *testClient) end(t *testing.T) error {
 	select {
 	case err := <-s.result:
 		return err
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Fatal("session did not end")
 		return nil
 	}

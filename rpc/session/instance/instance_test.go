@@ -181,7 +181,7 @@ func TestRowThatWasMarkedLostIsRecordedAgain(t *testing.T) {
 	}
 	select {
 	case <-lost:
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Fatal("not recorded again")
 	}
 	waitState(t, f, e.ID, deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED)
@@ -230,7 +230,7 @@ func TestDrainMovesInstancesToOtherNodes(t *testing.T) {
 		if n != 0 {
 			t.Errorf("%d left", n)
 		}
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Fatal("drain did not end")
 	}
 }

@@ -135,7 +135,7 @@ func TestChildIsRecordedAgainAfterARestore(t *testing.T) {
 	}})
 	select {
 	case <-recorded:
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		t.Fatal("nothing was recorded again")
 	}
 	waitWanted(t, f, e.ID, "new")

@@ -153,7 +153,7 @@ func (e *testRunner) next() *runnerpb.Down {
 		return d
 	case err := <-e.result:
 		e.Fatalf("the stream has ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		e.Fatal("no message from the node")
 	}
 	return nil
@@ -164,7 +164,7 @@ func (e *testRunner) ended() error {
 	select {
 	case err := <-e.result:
 		return err
-	case <-time.After(patience):
+	case <-time.After(wait.Scaled(patience)):
 		e.Fatal("the stream does not end")
 		return nil
 	}

@@ -97,7 +97,7 @@ func TestPortsCountOnlyOnTheSocketAndWithTheTicket(t *testing.T) {
 			must.NoError(t, err)
 			defer conn.Close()
 			say(conn, ticket)
-			must.NoError(t, conn.SetReadDeadline(time.Now().Add(patience)))
+			must.NoError(t, conn.SetReadDeadline(time.Now().Add(wait.Scaled(patience))))
 			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 				t.Errorf("with the ticket %q: %v", ticket, err)
 			}

@@ -18,6 +18,7 @@ import (
 	entrypoint "waypoint/entrypoint/tunnel"
 	"waypoint/errs"
 	"waypoint/internal/splice"
+	"waypoint/internal/wait"
 	"waypoint/protocol"
 	"waypoint/rpc/session/tunnel"
 	"waypoint/test/must"
@@ -143,7 +144,7 @@ func instanceRow(id string) *deploymentpb.Instance {
 func converse(t *testing.T, conn net.Conn, text string) string {
 	t.Helper()
 	defer conn.Close()
-	must.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
+	must.NoError(t, conn.SetDeadline(time.Now().Add(wait.Scaled(patience))))
 	if _, err := io.WriteString(conn, text); err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +235,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		conn, err := dial(t.Context(), f.home.addr, protocol.DataALPN)
 		must.NoError(t, err)
 		must.NoError(t, protocol.WriteDataHello(conn, hello))
-		must.NoError(t, conn.SetReadDeadline(time.Now().Add(patience)))
+		must.NoError(t, conn.SetReadDeadline(time.Now().Add(wait.Scaled(patience))))
 		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) || isTimeout(err) {
 			t.Errorf("%s: the connection stays open: %v", name, err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"waypoint/internal/confined"
 	"waypoint/internal/ids"
+	"waypoint/internal/wait"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/test/dockerd"
@@ -49,7 +50,7 @@ func testNetworkOutlastsTheOldVersion(b *fixture, image *plugin.Artifact) {
 	older, _ := b.deploy(first)
 	b.awaitRunning(older, 1)
 
-	watch, cancel := context.WithTimeout(b.Context(), 2*timeout)
+	watch, cancel := context.WithTimeout(b.Context(), wait.Scaled(2*timeout))
 	defer cancel()
 	filters := client.Filters{}.Add("type", "container", "network").Add("event", "die", "destroy")
 	since := time.Now().Format(time.RFC3339Nano)

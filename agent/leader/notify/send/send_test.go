@@ -19,6 +19,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/notifypb"
 	"waypoint/internal/outbound"
+	"waypoint/internal/wait"
 	"waypoint/test/must"
 )
 
@@ -77,7 +78,7 @@ func TestEachConnectionOfARestrictedTargetIsChecked(t *testing.T) {
 	for _, url := range []string{server.URL, "smtp://" + server.Listener.Addr().String() + "?from=a@b.c&to=d@e.f"} {
 		to := parsed(t, url)
 		to.reach = outbound.Public
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Scaled(time.Minute))
 		defer cancel()
 		if err := (Sender{}).Send(ctx, to, hostileMessage()); !strings.Contains(fmt.Sprint(err), "not public") || calls.Load() > 0 {
 			t.Errorf("%s: %v, %d calls", url, err, calls.Load())
