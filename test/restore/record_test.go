@@ -35,7 +35,8 @@ const recordEnv = "WAYPOINT_TEST_RECORD"
 // record lets the programs of a release back up a site, and packs the bucket into the release's folder.
 //
 // The bucket must be small. So the app's image has no programs, and the image of restic is left out. So is the database,
-// because in a swarm, which the journal needs, its image always reaches the bucket. The second color is only in the journal.
+// because in a swarm, which the journal needs, its image always reaches the bucket. The second color is only in the journal,
+// and the trash has the objects of an earlier backup.
 func record(t *testing.T, release string) {
 	programs, err := exec.CommandContext(t.Context(), "../../scripts/build-released", release).Output()
 	must.NoError(t, err)
@@ -57,8 +58,15 @@ func record(t *testing.T, release string) {
 	refuseLargeImages()
 	store := s.startStore()
 	written := s.setUpBucket(store)
-	printed := harness.Prints(t, s.command("backup", "now"), 1, "its newest backup lacks an image")
-	newest := s.find(savedID+` .*, with 1 image`, printed)
+	backUp := func() string { return harness.Prints(t, s.command("backup", "now"), 1, "its newest backup lacks an image") }
+	beforeBackups := s.now()
+	backUp()
+	discard := s.command("backup", "undelete", "-auto-approve", "-remove-added", beforeBackups)
+	harness.Prints(t, discard, 1, "added objects to the trash") // It fails, because that backup has lost its objects.
+	harness.Prints(t, s.command("backup", "trash"), 0, "uploads")
+	s.run("backup", "forget", "-auto-approve", "-gone")
+
+	newest := s.find(savedID+` .*, with 1 image`, backUp())
 	s.awaitJournal()
 	s.paint("blue")
 	s.awaitJournal()

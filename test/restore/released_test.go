@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,11 +16,13 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/api/bucketpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/workspacepb"
 	"waypoint/command/machine/restore"
 	"waypoint/database"
 	"waypoint/internal/bucket/recovery"
+	"waypoint/internal/bucket/trash"
 	"waypoint/internal/wait"
 	"waypoint/runner/plugin/image"
 	"waypoint/test/dockerd"
@@ -80,7 +83,9 @@ func (s shop) restoreCluster(dir string, at time.Time) {
 
 func restoreBucket(t *testing.T, archive string) {
 	s := newShop(t, binDir)
-	dir := s.unpack(archive, s.startStore())
+	store := s.startStore()
+	dir := s.unpack(archive, store)
+	wantTrashRead(t, store, dir)
 	s.restoreCluster(dir, time.Time{})
 	s.onlyFiles = s.savedDatabase() == nil
 
@@ -90,6 +95,31 @@ func restoreBucket(t *testing.T, archive string) {
 	}
 	s.paint("coral")
 	s.wantData("released", "amber", "blue", "coral")
+}
+
+// wantTrashRead checks that this build finds each object in the trash, which buckets have from release 0.6 on. It asks no
+// cluster, because a cluster would let those old objects expire.
+func wantTrashRead(t *testing.T, store *s3.Store, dir string) {
+	folders, err := filepath.Glob(filepath.Join(dir, objectsDir, "*", "trash"))
+	must.NoError(t, err)
+	for _, folder := range folders {
+		var stored, found int
+		must.NoError(t, filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
+			if err == nil && !entry.IsDir() {
+				stored++
+			}
+			return err
+		}))
+
+		place := bucketpb.Place{Folder: filepath.Base(filepath.Dir(folder))}
+		for _, err := range (trash.Trash{Client: store.Client(t)}).Entries(t.Context(), place) {
+			must.NoError(t, err)
+			found++
+		}
+		if found != stored {
+			t.Errorf("the trash has %d entries, want %d", found, stored)
+		}
+	}
 }
 
 func read(t *testing.T, dir, name string) string {

@@ -16,9 +16,9 @@ import (
 
 // This file changes the bucket through the API, so it works with SeaweedFS too.
 
-// client returns a client for the whole bucket. It has a listener of its own, which no fault affects, because the store's
+// Client returns a client for the whole bucket. It has a listener of its own, which no fault affects, because the store's
 // may be in another network namespace.
-func (s *Store) client(t testing.TB) *bucket.Client {
+func (s *Store) Client(t testing.TB) *bucket.Client {
 	server := httptest.NewServer(s.handler)
 	t.Cleanup(server.Close)
 	identity, err := bucket.NewIdentity()
@@ -40,13 +40,13 @@ func send(t testing.TB, c *bucket.Client, request bucket.Request) {
 func (s *Store) KeepVersions(t testing.TB) {
 	t.Helper()
 	body := xml.Header + "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-	send(t, s.client(t), bucket.NewRequest(http.MethodPut, "", url.Values{"versioning": {""}}, []byte(body)))
+	send(t, s.Client(t), bucket.NewRequest(http.MethodPut, "", url.Values{"versioning": {""}}, []byte(body)))
 }
 
 // Fill puts each file into the bucket.
 func (s *Store) Fill(t testing.TB, files fs.FS) {
 	t.Helper()
-	c := s.client(t)
+	c := s.Client(t)
 	must.NoError(t, fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -60,7 +60,7 @@ func (s *Store) Fill(t testing.TB, files fs.FS) {
 // DeleteAll deletes the objects whose names pass a test, or all for nil. It returns how many those were.
 func (s *Store) DeleteAll(t testing.TB, selects func(name string) bool) int {
 	t.Helper()
-	c := s.client(t)
+	c := s.Client(t)
 	var names []string
 	for object, err := range c.List(t.Context(), "") {
 		must.NoError(t, err)
