@@ -57,5 +57,12 @@ func Releases() []ReleaseRow {
 			Node:       Span{1, 8},
 			Changes:    "With node version 8, restores record where they have gone, and the restored copy of a workspace is offline.",
 		},
+		{
+			Name:       "0.7",
+			API:        Span{1, 1},
+			Entrypoint: Span{1, 1},
+			Node:       Span{1, 8},
+			Changes:    "No protocol has changed.",
+		},
 	}, linkedReleases()...)
 }

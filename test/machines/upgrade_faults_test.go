@@ -85,7 +85,11 @@ func TestUpgradeKeepsData(t *testing.T) {
 // upgradePath returns the directories with the programs of each release after the old one, up to this build.
 func upgradePath(t *testing.T, ctx context.Context) []string {
 	t.Helper()
-	return []string{buildRelease(t, ctx, "0.3"), buildRelease(t, ctx, "0.4"), buildRelease(t, ctx, "0.5"), binDir}
+	var path []string
+	for _, release := range []string{"0.3", "0.4", "0.5", "0.6"} {
+		path = append(path, buildRelease(t, ctx, release))
+	}
+	return append(path, binDir)
 }
 
 // buildRelease returns the directory with the programs of a release.
