@@ -30,42 +30,43 @@ import (
 // An invalid option causes a warning and has its default, so that the application
 // runs. Only an invalid DISABLE_EXEC counts as set, because it protects the application.
 const (
-	EnvAddr          = "WAYPOINT_SERVER_ADDR"       // comma-separated host:port
-	EnvCA            = "WAYPOINT_SERVER_CA"         // PEM, or sha256: and a fingerprint
-	EnvDeployment    = "WAYPOINT_DEPLOYMENT_ID"     // only for the child: servers go by the token
-	EnvToken         = "WAYPOINT_ENTRYPOINT_TOKEN"  // the deployment's token
-	EnvTokenFile     = EnvToken + "_FILE"           // a file that holds the token
-	EnvDisable       = ownPrefix + "DISABLE"        // work as a plain init
-	EnvRequireConfig = child.EnvRequireConfig       // no child without a configuration
-	EnvDisableExec   = exec.EnvDisable              // no exec sessions, and only the app's own port
-	EnvDisableDirect = ownPrefix + "DISABLE_DIRECT" // a tunnel also to a server on the same machine
-	EnvStopSignal    = ownPrefix + "STOP_SIGNAL"    // the image's stop signal, such as "INT"
-	EnvGrace         = ownPrefix + "GRACE"          // time between the stop signal and KILL, such as "25s"
-	EnvLogBytes      = ownPrefix + "LOG_BYTES"      // size of the log ring
-	EnvRestart       = ownPrefix + "RESTART"        // whether the command is started again after it has exited
-	EnvMayExit       = ownPrefix + "MAY_EXIT"       // exit code 0 means that the command has done its work
-	EnvYield         = ownPrefix + "YIELD"          // whether the command becomes PID 1
-	EnvRestarted     = ownPrefix + "RESTARTED"      // the platform starts the container again when it has ended
-	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"   // size at which the file with the output is rotated
-	EnvMachine       = ownPrefix + "MACHINE"        // name of the machine, for display
-	EnvVariable      = ownPrefix + "VARIABLE_"      // with any suffix: NAME=VALUE for the child
-	EnvOtherPorts    = ownPrefix + "OTHER_PORTS"    // ports that stand in if the child ignores PORT
-	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // a port that is forwarded to the child's port
-	EnvOwnAddress    = ownPrefix + "OWN_ADDRESS"    // visitors reach the child at this instance's address
-	EnvNoPort        = ownPrefix + "NO_PORT"        // the child gets no free port in PORT
-	EnvAppPort       = ownPrefix + "APP_PORT"       // the child's port, whatever PORT says
-	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
-	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces
-	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line
-	EnvKeptFiles     = ownPrefix + "KEPT_FILES"     // in each line a path, a tab, and where its changes last
-	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
-	EnvSockets       = ownPrefix + "SOCKETS"        // directory with the sockets of this machine's servers
-	EnvServersFile   = ownPrefix + "SERVERS_FILE"   // a file with more servers, which may change
-	EnvOOMScoreAdj   = ownPrefix + "OOM_SCORE_ADJ"  // the least oom_score_adj of the instance
-	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
-	maxTokenFile     = 64 << 10                     // bytes
-	maxMachine       = 253                          // bytes, as a hostname
-	tokenWait        = 2 * time.Second              // how long reading the token's file may take
+	EnvAddr          = "WAYPOINT_SERVER_ADDR"        // comma-separated host:port
+	EnvCA            = "WAYPOINT_SERVER_CA"          // PEM, or sha256: and a fingerprint
+	EnvDeployment    = "WAYPOINT_DEPLOYMENT_ID"      // only for the child: servers go by the token
+	EnvToken         = "WAYPOINT_ENTRYPOINT_TOKEN"   // the deployment's token
+	EnvTokenFile     = EnvToken + "_FILE"            // a file that holds the token
+	EnvDisable       = ownPrefix + "DISABLE"         // work as a plain init
+	EnvRequireConfig = child.EnvRequireConfig        // no child without a configuration
+	EnvDisableExec   = exec.EnvDisable               // no exec sessions, and only the app's own port
+	EnvDisableDirect = ownPrefix + "DISABLE_DIRECT"  // a tunnel also to a server on the same machine
+	EnvStopSignal    = ownPrefix + "STOP_SIGNAL"     // the image's stop signal, such as "INT"
+	EnvGrace         = ownPrefix + "GRACE"           // time between the stop signal and KILL, such as "25s"
+	EnvLogBytes      = ownPrefix + "LOG_BYTES"       // size of the log ring
+	EnvRestart       = ownPrefix + "RESTART"         // whether the command is started again after it has exited
+	EnvMayExit       = ownPrefix + "MAY_EXIT"        // exit code 0 means that the command has done its work
+	EnvYield         = ownPrefix + "YIELD"           // whether the command becomes PID 1
+	EnvRestarted     = ownPrefix + "RESTARTED"       // the platform starts the container again when it has ended
+	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"    // size at which the file with the output is rotated
+	EnvMachine       = ownPrefix + "MACHINE"         // name of the machine, for display
+	EnvVariable      = ownPrefix + "VARIABLE_"       // with any suffix: NAME=VALUE for the child
+	EnvOtherPorts    = ownPrefix + "OTHER_PORTS"     // ports that stand in if the child ignores PORT
+	EnvForwardPort   = ownPrefix + "FORWARD_PORT"    // a port that is forwarded to the child's port
+	EnvOwnAddress    = ownPrefix + "OWN_ADDRESS"     // visitors reach the child at this instance's address
+	EnvNoPort        = ownPrefix + "NO_PORT"         // the child gets no free port in PORT
+	EnvAppPort       = ownPrefix + "APP_PORT"        // the child's port, whatever PORT says
+	EnvNetwork       = ownPrefix + "NETWORK"         // NAME,SUBNET of the project's network
+	EnvOwnNames      = ownPrefix + "OWN_NAMES"       // names that lead to this instance, separated by spaces
+	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"   // paths that the platform makes writable, one in a line
+	EnvKeptFiles     = ownPrefix + "KEPT_FILES"      // in each line a path, a tab, and where its changes last
+	EnvRelay         = ownPrefix + "RELAY"           // directory with sockets that lead to the servers
+	EnvSockets       = ownPrefix + "SOCKETS"         // directory with the sockets of this machine's servers
+	EnvServersFile   = ownPrefix + "SERVERS_FILE"    // a file with more servers, which may change
+	EnvOOMScoreAdj   = ownPrefix + "OOM_SCORE_ADJ"   // the least oom_score_adj of the instance
+	EnvKeepFileLimit = ownPrefix + "KEEP_FILE_LIMIT" // the soft limit of open files is not raised
+	ownPrefix        = "WAYPOINT_ENTRYPOINT_"        // prefix of every option, including future ones
+	maxTokenFile     = 64 << 10                      // bytes
+	maxMachine       = 253                           // bytes, as a hostname
+	tokenWait        = 2 * time.Second               // how long reading the token's file may take
 )
 
 // argNoNewPrivileges is an argument instead of a variable, so that an entrypoint before release 0.4 fails and does not

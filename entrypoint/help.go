@@ -32,6 +32,7 @@ func variables() []variable {
 		{EnvYield, "let COMMAND be PID 1 instead of the entrypoint, which goes on beside it", "true for known init systems", "1"},
 		{EnvRestarted, "the container is started again whenever it ends, so that a COMMAND that is PID 1 may be restarted", "true in Kubernetes", "1"},
 		{EnvOOMScoreAdj, "raise oom_score_adj to this value, so that the kernel kills COMMAND sooner when memory runs out", "unchanged", "250"},
+		{EnvKeepFileLimit, "do not raise the soft limit of open files to the hard limit", "false", "1"},
 		{EnvRotateBytes, "if stdout is a file: rename it to FILE.1 at this size and start a new one", "never", "10485760"},
 		{EnvLogBytes, "bytes of log lines to keep while no server can be reached", "1048576", "4194304"},
 		{EnvVariable + "1", "a variable for COMMAND whose name a shell would drop; also _2 and so on", "none", "log.level=debug"},

@@ -60,6 +60,7 @@ func main() {
 		os.Exit(2)
 	}
 	cfg.RaiseOOMScore(os.Environ())
+	cfg.RaiseFileLimit(os.Environ())
 	cfg.Token = strings.Clone(cfg.Token) // the original is overwritten next
 	environ.Hide(entrypoint.EnvToken)
 	os.Exit(entrypoint.Run(context.Background(), cfg))

@@ -72,7 +72,8 @@ type Tuning struct {
 	// Sysctls sets kernel parameters in the container's namespaces, by their names. By default, none are set.
 	Sysctls map[string]string `hcl:"sysctls,optional"`
 	// Ulimits sets limits of the app's processes, as in `nofile = "1024:65536"` for a soft and a hard limit. A single
-	// number sets both. By default, the limits of the Docker engine apply.
+	// number sets both. By default, the limits of the Docker engine apply, except that the entrypoint raises the soft
+	// limit of `nofile` to the hard limit.
 	Ulimits map[string]string `hcl:"ulimits,optional"`
 	// PidsLimit is the largest number of processes in one instance. By default, only its machine limits them.
 	PidsLimit int64 `hcl:"pids_limit,optional"`
@@ -84,6 +85,8 @@ const (
 	envGrace   = "WAYPOINT_ENTRYPOINT_GRACE"
 	envAppPort = "WAYPOINT_ENTRYPOINT_APP_PORT"
 	envNoPort  = "WAYPOINT_ENTRYPOINT_NO_PORT"
+
+	envKeepFileLimit = "WAYPOINT_ENTRYPOINT_KEEP_FILE_LIMIT"
 	// killMargin is how much longer than the entrypoint the engine waits before it kills an instance.
 	killMargin = 5 * time.Second
 )
@@ -169,13 +172,16 @@ func (t *Tuning) ulimits() (all []*container.Ulimit) {
 	return all
 }
 
-// addVariables adds what the entrypoint must know to stop its command.
+// addVariables adds what the entrypoint must know to start and stop its command.
 func (t *Tuning) addVariables(variables map[string]string) {
 	if t.StopSignal != "" {
 		variables[plugin.EnvStopSignal] = t.StopSignal
 	}
 	if t.grace() > 0 {
 		variables[envGrace] = t.grace().String()
+	}
+	if t.Ulimits["nofile"] != "" {
+		variables[envKeepFileLimit] = "1"
 	}
 }
 

@@ -32,6 +32,7 @@ func TestTuningReachesAllContainers(t *testing.T) {
 		got := dockerd.Docker(t, "inspect", format, c.ID)
 		for _, want := range []string{
 			"{box ", "PORT=1234", envGrace + "=1m0s", " 65 ", `"CapDrop":["ALL"]`, "no-new-privileges", `"Hard":777`, `"PidsLimit":99`, "_back>[web alias",
+			envKeepFileLimit + "=1",
 		} {
 			if !strings.Contains(got, want) || strings.Contains(got, "-default>") {
 				t.Errorf("want %s, and only the segment's network, in %s", want, got)
