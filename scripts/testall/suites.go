@@ -53,6 +53,20 @@ func allSuites() []*suite {
 			subjects: []string{"database", "runner/databases", "runner/volumes/restic", "internal/bucket/gateway"},
 		}
 	}
+	docker := func(name, version string) *suite {
+		return &suite{
+			name:    name,
+			tags:    "faults",
+			prepare: []string{"make", "prepare-docker", "DOCKER=" + version},
+			flags:   []string{"-p=3", "-parallel=3"},
+			list:    []string{"test/current/list", "docker", version},
+			wrapper: []string{"test/current/with-docker", version},
+			subjects: []string{
+				"machine/builds", "machine/disk", "machine/docker", "machine/guard", "machine/pause", "machine/pressure",
+				"runner/databases/containers", "runner/engine", "runner/images", "runner/plugin", "runner/standby",
+			},
+		}
+	}
 	kernel := func(version string) *suite {
 		enter, _ := filepath.Abs("test/kernel/enter") // Without a working directory, the list fails first.
 		return &suite{
@@ -73,18 +87,8 @@ func allSuites() []*suite {
 		tagged("previews", "-parallel=2"),
 		current("18"),
 		current("17"),
-		{
-			name:    "current-docker",
-			tags:    "faults",
-			prepare: []string{"make", "prepare-docker"},
-			flags:   []string{"-p=3", "-parallel=3"},
-			list:    []string{"test/current/list", "docker"},
-			wrapper: []string{"test/current/with-docker"},
-			subjects: []string{
-				"machine/builds", "machine/disk", "machine/docker", "machine/guard", "machine/pause", "machine/pressure",
-				"runner/databases/containers", "runner/engine", "runner/images", "runner/plugin", "runner/standby",
-			},
-		},
+		docker("current-docker", "28"),
+		docker("docker-29", "29"),
 		kernel("6.1"),
 		kernel("6.12"),
 		hosts,

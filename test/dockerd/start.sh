@@ -4,12 +4,12 @@ set -euo pipefail
 
 answers() { [[ -S ${DOCKER_HOST#unix://} ]] && docker version >/dev/null 2>&1; }
 
-# is_new succeeds if the engine is what test/current/with-docker promises: Docker 28 or later with containerd's store.
+# is_new succeeds if the engine is what test/current/with-docker promises: at least that version, with containerd's store.
 is_new() {
 	local version store
 	read -r version store < <(docker info --format='{{.ServerVersion}} {{.DriverStatus}}')
-	if ((${version%%.*} < 28)) || [[ $store != *io.containerd.snapshotter.v1* ]]; then
-		echo "the engine is Docker $version with $store, not Docker 28 or later with containerd's image store" >&2
+	if ((${version%%.*} < WAYPOINT_TEST_NEW_DOCKER)) || [[ $store != *io.containerd.snapshotter.v1* ]]; then
+		echo "the engine is Docker $version with $store, not Docker $WAYPOINT_TEST_NEW_DOCKER or later with containerd's image store" >&2
 		return 1
 	fi
 }
@@ -17,6 +17,8 @@ is_new() {
 if [[ -n $1 ]] && ! answers; then
 	# An engine would use the containerd that it finds there.
 	[[ ! -d /run/containerd ]] || mount -t tmpfs tmpfs /run/containerd
+	# Since Docker 29, containers inherit the soft limit that systemd gives each service.
+	((${WAYPOINT_TEST_NEW_DOCKER:-0} < 29)) || ulimit -Sn 1024
 	setsid dockerd --data-root="$1/data" --exec-root="$1/run" --pidfile="$1/pid" --host="$DOCKER_HOST" \
 		--exec-opt=native.cgroupdriver=cgroupfs --cgroup-parent="/${WAYPOINT_TEST_DOCKERD##*/}" \
 		${WAYPOINT_TEST_NEW_DOCKER:+--feature=containerd-snapshotter=true} >"$1/log" 2>&1 </dev/null &

@@ -11,7 +11,7 @@ make_disk() {
 	! is_capped || size=$(<"$LAB/caps/disk")
 	truncate --size="$size" "$disk"
 	mkfs.ext4 -q -m 0 -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 -J size=32 "$disk"
-	echo "$1" >"$LAB/$2.image"
+	layers_of "$1" >"$LAB/$2.image"
 	ssh-keygen -q -t ed25519 -N '' -f "$LAB/$2.key"
 	touch "$known"
 	sed --in-place "/^$address /d" "$known"
@@ -19,12 +19,25 @@ make_disk() {
 	unshare --mount "$here/lab" fill_disk "$2"
 }
 
+# layers_of IMAGE prints the folders of an image, the uppermost first. Docker 29 finds the images of an older version, and
+# so keeps them in overlay2, as after an upgrade.
+layers_of() {
+	case ${WAYPOINT_TEST_LAB_DOCKER:-}-$1 in
+	-* | 29-empty) echo "$cache/hosts/$1" ;;
+	29-ready)
+		[[ -e $cache/docker-29.made ]] || fail 'there is no Docker 29 yet: run test/current/setup-docker 29'
+		echo "$cache/docker-29:$cache/hosts/$1"
+		;;
+	*) fail "WAYPOINT_TEST_LAB_DOCKER can only be 29, not $WAYPOINT_TEST_LAB_DOCKER" ;;
+	esac
+}
+
 # mount_disk NAME puts the files of a machine at mnt/root. It needs a namespace of mounts, whose end undoes that.
 mount_disk() {
 	local disk=$LAB/mnt options
 	mount -o loop,noinit_itable,noatime "$LAB/$1.disk" "$disk"
 	mkdir -p "$disk"/{root,upper,work,docker}
-	options=lowerdir=$cache/hosts/$(<"$LAB/$1.image"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on
+	options=lowerdir=$(<"$LAB/$1.image"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on
 	mount -t overlay -o "$options" overlay "$disk/root"
 	mkdir -p "$disk"/root/{var/lib/docker,srv/{packages,layers}}
 	mount --bind "$disk/docker" "$disk/root/var/lib/docker" # Docker cannot keep its layers in an overlay
