@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,9 +27,20 @@ type summary struct {
 	listSkipped bool
 
 	running         map[string]*packageRun
+	ended           map[string]bool // packages
+	unsound         map[string]bool // packages that have crashed, or whose TestMain has reported something
 	passed, skipped int
-	failed          []string
+	failed, flaky   []failure
 }
+
+// failure is a test that has failed. Its name is empty if the whole package has.
+type failure struct {
+	pkg, test    string
+	reason       string // lines, each after a line break
+	isRepeatable bool
+}
+
+func (f failure) String() string { return strings.TrimSpace(f.pkg+" "+f.test) + f.reason }
 
 // packageRun has the output of a package that has not ended.
 type packageRun struct {
@@ -38,7 +50,13 @@ type packageRun struct {
 }
 
 func newSummary(out io.Writer, listSkipped bool) *summary {
-	return &summary{out: out, listSkipped: listSkipped, running: map[string]*packageRun{}}
+	return &summary{
+		out:         out,
+		listSkipped: listSkipped,
+		running:     map[string]*packageRun{},
+		ended:       map[string]bool{},
+		unsound:     map[string]bool{},
+	}
 }
 
 func (s *summary) read(events io.Reader) error {
@@ -102,19 +120,40 @@ func (s *summary) handlePackage(e event) {
 	run.other = append(run.other, e.Output...)
 	switch e.Action {
 	case "pass":
-		fmt.Fprintf(s.out, "ok  \t%s\t%.1fs\n", e.Package, e.Elapsed)
-		delete(s.running, e.Package)
+		took := fmt.Sprintf("%.1fs", e.Elapsed)
+		if bytes.Contains(run.other, []byte("\t(cached)")) {
+			took = "(cached)"
+		}
+		fmt.Fprintf(s.out, "ok  \t%s\t%s\n", e.Package, took)
+		s.endPackage(e.Package)
 	case "skip": // The package has no tests.
-		delete(s.running, e.Package)
+		s.endPackage(e.Package)
 	case "fail":
 		s.failPackage(e.Package)
 	}
 }
 
+func (s *summary) endPackage(pkg string) {
+	delete(s.running, pkg)
+	s.ended[pkg] = true
+}
+
+// expect fails each of the packages that has not reported, as when "go test" could not start.
+func (s *summary) expect(packages []string) {
+	for _, pkg := range packages {
+		if !s.ended[pkg] {
+			s.failed = append(s.failed, failure{pkg: pkg, reason: "\n    its tests have not run"})
+		}
+	}
+}
+
 func (s *summary) failTest(pkg, name string) {
 	run := s.running[pkg]
-	fmt.Fprintf(s.out, "%s", run.tests[name])
-	s.failed = append(s.failed, pkg+" "+name+lastEntries(run.tests[name]))
+	output := run.tests[name]
+	fmt.Fprintf(s.out, "%s", output)
+
+	s.failed = append(s.failed, failure{pkg: pkg, test: name, reason: lastEntries(output), isRepeatable: onlyTimedOut(output)})
+	s.unsound[pkg] = s.unsound[pkg] || crashed.Match(output)
 	run.hasFailure = true
 	delete(run.tests, name)
 }
@@ -137,21 +176,28 @@ func lastEntries(output []byte) (text string) {
 // as one failed test: it does not compile, or its TestMain has found a fault.
 func (s *summary) failPackage(pkg string) {
 	run := s.running[pkg]
+	if len(run.tests) > 0 || len(closingLine.ReplaceAll(run.other, nil)) > 0 {
+		s.unsound[pkg] = true
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(run.tests)) {
 		s.failTest(pkg, name)
 	}
 	fmt.Fprintf(s.out, "%s", run.other)
 	if !run.hasFailure {
-		s.failed = append(s.failed, pkg)
+		s.failed = append(s.failed, failure{pkg: pkg})
 	}
-	delete(s.running, pkg)
+	s.endPackage(pkg)
 }
 
 // printTotals reports whether the run has succeeded.
 func (s *summary) printTotals() bool {
 	fmt.Fprintln(s.out)
-	for _, name := range s.failed {
-		fmt.Fprintln(s.out, "FAILED:", name)
+	for _, f := range s.flaky {
+		fmt.Fprintln(s.out, "FLAKY:", f)
+	}
+	for _, f := range s.failed {
+		fmt.Fprintln(s.out, "FAILED:", f)
 	}
 	fmt.Fprintf(s.out, "%d passed, %d failed, %d skipped\n", s.passed, len(s.failed), s.skipped)
 	return s.passed > 0 && len(s.failed) == 0

@@ -68,3 +68,42 @@ func TestOnlyAWholeRunSucceeds(t *testing.T) {
 		}
 	}
 }
+
+func TestAPackageThatHasNotReportedFails(t *testing.T) {
+	var out strings.Builder
+	s := newSummary(&out, false)
+	must.NoError(t, s.read(bytes.NewReader(eventsOf(t, map[string]string{"a": `func TestPasses(t *testing.T) {}`}))))
+	s.expect([]string{"m/a", "m/b"})
+	if s.printTotals() || !strings.Contains(out.String(), "FAILED: m/b") {
+		t.Errorf("the summary is\n%s\nwant a failure of m/b", &out)
+	}
+}
+
+func TestOnlyATestThatHasTimedOutIsRepeated(t *testing.T) {
+	// failsOnce returns a test that runs these statements only the first time.
+	failsOnce := func(statements string) string {
+		return `func TestA(t *testing.T) { if os.Mkdir("ran", 0o700) == nil { ` + statements + " } }\n"
+	}
+	const timeout = `t.Fatal("timed out after 5s waiting for a leader")`
+	for name, c := range map[string]struct{ code, want string }{
+		"a timeout":    {failsOnce(timeout), "FLAKY: m/a TestA"},
+		"two timeouts": {`func TestA(t *testing.T) { ` + timeout + ` }`, "FAILED: m/a TestA"},
+		"other words":  {failsOnce(`t.Fatal("there are two primaries")`), "FAILED: m/a TestA"},
+		"lost data":    {failsOnce(`t.Error("2 confirmed writes are missing"); ` + timeout), "FAILED: m/a TestA"},
+		"a race":       {failsOnce(`println("WARNING: DATA RACE"); ` + timeout), "FAILED: m/a TestA"},
+		"a panic":      {failsOnce(timeout) + `func TestB(t *testing.T) { panic("oh") }`, "FAILED: m/a TestA"},
+		"a leak":       {failsOnce(timeout) + `func TestMain(m *testing.M) { m.Run(); println("a leak") }`, "FAILED: m/a TestA"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			s := newSummary(&out, false)
+			must.NoError(t, s.read(bytes.NewReader(eventsOf(t, map[string]string{"a": c.code}))))
+			s.repeatFailures("go test -json -vet=off -count=1")
+
+			wantOK := strings.HasPrefix(c.want, "FLAKY")
+			if ok := s.printTotals(); ok != wantOK || !strings.Contains(out.String(), c.want) {
+				t.Errorf("success is %v after\n%s\nwant %v and %q", ok, &out, wantOK, c.want)
+			}
+		})
+	}
+}
