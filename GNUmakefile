@@ -90,36 +90,74 @@ NEEDS ?= skip
 test_packages = $(if $(filter skip,$(NEEDS)),waypoint/test/e2e) waypoint/test/cluster $(filter-out waypoint/test/cluster,$(unit_packages))
 rest := As root, "make ci" runs the rest: the skipped tests, the linters, and the suites that need root.
 
+# These packages compare the code with tables and documents, so they fail most often.
+table_packages := $(addprefix waypoint/,test/imports test/released rpc/policy test/harms version)
+# The race detector makes these nine times as slow. Their tests start no goroutine, as test/imports checks.
+sequential_packages := $(addprefix waypoint/,fsm fsm/state/handover test/sim)
+# Go's test cache sees the files that a test opens, but not what the programs read that a test builds or starts.
+starts_programs := 'harness\.(Main|Build)|Command(Context)?\(.*"(go"|\.\./|(\./)?testdata/)'
+uncacheable_packages = $(shell grep -rlE --include='*.go' --exclude-dir=bin $(starts_programs) * | sed -E 's|(.*)/.*|waypoint/\1|')
+# Nor does it see the machine's programs, so it is only for the tests that need none.
+cached_packages = $(if $(FRESH)$(filter-out skip,$(NEEDS)),,$(filter-out $(uncacheable_packages),$(1)))
+
+# test_group tests the packages $(2), if there are any, with the command $(1). testsum decides whether they have passed.
+test_group = $(if $(strip $(2)),$(1) -json -parallel=8 $(2) || true;)
+test_groups = $(call test_group,$(1) -count=1,$(filter-out $(call cached_packages,$(2)),$(2))) \
+	$(call test_group,$(1),$(call cached_packages,$(2)))
+race_packages = $(if $(RACE),$(filter-out $(sequential_packages),$(1)))
+# run_tests tests the packages $(1), and gives testsum the flags $(2).
+run_tests = { $(call test_groups,$(go_test_race) -p=4,$(call race_packages,$(1))) \
+	$(call test_groups,GOGC=400 $(go_test) -p=5,$(filter-out $(call race_packages,$(1)),$(1))) } | bin/tools/testsum $(2) $(1)
+summary_flags = $(if $(filter skip,$(NEEDS)),-closing='$(rest)',-skipped)
+
+gate := test check-tables check-rest ci-suites ci-faults ci-power-cut
 # Packages share the programs that they build: see test/harness/build.go.
-test ci-suites: export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
-test ci-suites: export WAYPOINT_TEST_NEEDS = $(NEEDS)
+$(gate): export WAYPOINT_TEST_BIN := $(CURDIR)/bin/test
+$(gate): export WAYPOINT_TEST_NEEDS = $(NEEDS)
+# With fixed seeds, only a change can make the gate fail. "test-properties" and "faults" draw new ones.
+$(gate): export RAPID_SEED := 1
+$(gate): export FAULTS_SEED := 1
 
-.PHONY: test
-test: testsum ## unit tests, the simulation and real clusters; needs only Go, git and make (RACE=1: with the race detector, which needs gcc)
-	@rm -rf "$$WAYPOINT_TEST_BIN"
-	@$(if $(RACE),$(go_test_race),GOGC=400 $(go_test)) -json -count=1 -p=$(if $(RACE),4,5) -parallel=8 $(test_packages) | \
-		bin/tools/testsum $(if $(filter skip,$(NEEDS)),-closing='$(rest)',-skipped)
+.PHONY: $(gate) check ci forget-programs
+test: testsum forget-programs ## unit tests, the simulation and real clusters; needs only Go, git and make (RACE=1: with the race detector, which needs gcc; FRESH=1: without Go's test cache)
+	@$(call run_tests,$(test_packages),$(summary_flags))
 
-.PHONY: check
-check: lint test ## the linters, and "test"
+check: generated check-tables lint check-rest ## after each change: generated files and tables, then the linters and the rest of "test"
 
-.PHONY: ci
-ci: ## as root: all that a change must pass, with the race detector
+check-tables: testsum forget-programs
+	@$(call run_tests,$(table_packages))
+
+check-rest: testsum forget-programs
+	@$(call run_tests,$(filter-out $(table_packages),$(test_packages)),$(summary_flags))
+
+forget-programs:
+	@rm -rf bin/test
+
+ci: ## as root: all that a change must pass, with the race detector; continues the last run of this commit (FRESH=1: starts over)
 	@.ci/run
 
-# The last part of "ci". It uses the programs that "test" has just built.
-.PHONY: ci-suites
+# These are the last stages of "ci". They use the programs that "test" has just built.
 ci-suites: testsum
-	@$(go_test_race) -json -count=1 -p=3 -parallel=4 $(suite_packages) | bin/tools/testsum -skipped
+	@{ $(go_test_race) -json -count=1 -p=3 -parallel=4 $(suite_packages) || true; } | \
+		bin/tools/testsum -skipped -repeat='$(go_test_race) -json -count=1' $(suite_packages)
+
+ci-faults: testsum
 	@$(go_test_race) -json -count=1 -p=1 $(alone_packages) | bin/tools/testsum -skipped
+
+ci-power-cut:
 	@if reason=$$(test/hosts/supported); then $(MAKE) --no-print-directory test-power-cut; \
 	else printf '\nNOT RUN: the test that cuts the power of a machine, because %s.\n' "$$reason"; fi
 
 # The part of "ci" that needs a lab.
 .PHONY: test-power-cut
-test-power-cut: setup-hosts
+test-power-cut: setup-hosts testsum
 	@test/hosts/setup --minimal
-	@$(go_test_race) -count=1 -timeout=30m -tags=hosts -run='^TestConfirmedWritesOutliveTheirWriter$$' ./test/hosts
+	@$(go_test_race) -json -count=1 -timeout=30m -tags=hosts -run='^TestConfirmedWritesOutliveTheirWriter$$' ./test/hosts | \
+		bin/tools/testsum -skipped
+
+.PHONY: test-properties
+test-properties: ## the packages with property tests, with new seeds and ten times the cases (RAPID_SEED=n repeats a failure)
+	RAPID_CHECKS=1000 $(go_test) -count=1 $(sort $(dir $(shell git grep -lF 'rapid.Check(' '*_test.go' | sed 's|^|./|')))
 
 testall = $(if $(TABLE),bin/tools/testall -table,$(exclusive) bin/tools/testall)
 
@@ -156,11 +194,16 @@ test-kubernetes: prepare-kubernetes ## as root: start a real Kubernetes cluster 
 endif
 
 .PHONY: test-current
-test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 and a newer Docker (RUN=Redis, SUITES=current-docker: only some)
-	@exec $(testall) -fresh -suites="$${SUITES:-current-17,current-18,current-docker}" -run="$${RUN:-}"
+test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 and Docker 28 and 29 (RUN=Redis, SUITES=docker-29: only some)
+	@exec $(testall) -fresh -suites="$${SUITES:-current-17,current-18,current-docker,docker-29}" -run="$${RUN:-}"
+
+# With DOCKER=29, the machines of each lab get that version: see test/hosts/lab.
+ifeq ($(DOCKER),29)
+export WAYPOINT_TEST_LAB_DOCKER := 29
+endif
 
 .PHONY: test-machines
-test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
+test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some; DOCKER=29: with that version)
 	$(exclusive) go test -vet=off -count=1 -v -timeout=$(if $(RUN),3h,24h) -tags=hosts -run="$${RUN:-}" ./test/hosts
 
 .PHONY: test-years
@@ -353,6 +396,7 @@ faults: prepare-faults ## as root, for two and a half hours: inject faults, run 
 	FAULTS="$(FAULTS)" $(exclusive) go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,$(exclusive) $(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
 	$(if $(SEED)$(FAULTS),,$(MAKE) test-machines RUN=TestVolumeFaults)
+	$(if $(SEED)$(FAULTS),,$(MAKE) test-properties)
 	$(if $(SEED)$(FAULTS),,@FUZZTIME=$(or $(FUZZTIME),10s) scripts/fuzz)
 
 .PHONY: setup
@@ -365,7 +409,7 @@ prepare-compose: setup-compose
 prepare-current: setup-current
 	@test/current/setup
 prepare-docker: setup-test
-	@test/current/setup-docker
+	@test/current/setup-docker $(DOCKER)
 prepare-faults: setup-test setup-internet setup-faults build
 	@test/exercisers/setup
 	@test/s3/setup
@@ -373,10 +417,11 @@ prepare-faults: setup-test setup-internet setup-faults build
 	@scripts/build-released 0.3 >/dev/null
 	@scripts/build-released 0.4 >/dev/null
 	@scripts/build-released 0.5 >/dev/null
+	@scripts/build-released 0.6 >/dev/null
 prepare-hosts: setup-hosts
 	@test/hosts/setup
 	@test/compose/setup
-	@test/current/setup-docker
+	@test/current/setup-docker $(DOCKER)
 prepare-kernel: setup-hosts setup-kernel
 	@test/kernel/setup
 	@test/exercisers/setup

@@ -125,6 +125,9 @@ func bannedCalls(t *testing.T, all []source) {
 					t.Errorf("%s: %s", s.at(n), why)
 				}
 			case *ast.GoStmt:
+				if isSequentialTest(s) {
+					t.Errorf("%s: %s", s.at(n), sequentialWhy)
+				}
 				if servesClients(s) {
 					t.Errorf("%s: a panic in this goroutine would end the node, whichever client it serves: use internal/task", s.at(n))
 				}
@@ -140,6 +143,9 @@ func bannedCalls(t *testing.T, all []source) {
 
 // bannedCall says why sel may not stand in s, or nothing.
 func bannedCall(s source, sel *ast.SelectorExpr) string {
+	if sel.Sel.Name == "Go" && isSequentialTest(s) {
+		return sequentialWhy
+	}
 	pkg, ok := sel.X.(*ast.Ident)
 	if !ok {
 		return stampedByClock(s, sel)
@@ -166,6 +172,14 @@ func bannedCall(s source, sel *ast.SelectorExpr) string {
 		}
 	}
 	return ""
+}
+
+const sequentialWhy = "this package is tested without the race detector: move a test that starts goroutines to fsm/state, " +
+	"or take the package out of sequential_packages in GNUmakefile"
+
+// isSequentialTest tells whether s is a test that never runs with the race detector.
+func isSequentialTest(s source) bool {
+	return s.test && slices.Contains([]string{"fsm", "fsm/state/handover", "test/sim"}, short(s.pkg.ImportPath))
 }
 
 // servesClients tells whether s answers anybody who can reach a node.

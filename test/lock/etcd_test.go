@@ -14,6 +14,7 @@ import (
 	"waypoint/agent"
 	"waypoint/test/loopback"
 	"waypoint/test/must"
+	"waypoint/test/trials"
 )
 
 func number(text any) int {
@@ -195,8 +196,8 @@ func TestRandomCallsGetTheAnswersOfEtcd(t *testing.T) {
 
 // compareWithEtcd makes 50 random calls in each round, under a random watch. Then it lets a lease expire.
 func compareWithEtcd(t *testing.T, rounds int) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := trials.Seed(t)
+	t.Logf("%s=%d repeats these calls", trials.EnvSeed, seed)
 	c := &comparison{T: t, Rand: rand.New(rand.NewPCG(seed, 0)), etcd: startEtcd(t), seen: map[string]int{}}
 	agents := startAgents(t, 3, agent.Config{HTTP: agent.HTTPConfig{LockRate: 100_000}})
 	ca, token := authorityOf(t, agents.Nodes[0].DataDir), databaseToken(t, agents.Nodes[0].DataDir)
