@@ -58,7 +58,9 @@ func record(t *testing.T, release string) {
 	refuseLargeImages()
 	store := s.startStore()
 	written := s.setUpBucket(store)
-	backUp := func() string { return harness.Prints(t, s.command("backup", "now"), 1, "its newest backup lacks an image") }
+	backUp := func() string {
+		return harness.Prints(t, s.command("backup", "now"), 1, "its newest backup lacks an image")
+	}
 	beforeBackups := s.now()
 	backUp()
 	discard := s.command("backup", "undelete", "-auto-approve", "-remove-added", beforeBackups)

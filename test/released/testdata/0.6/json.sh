@@ -20,4 +20,5 @@ waypoint config revert -json -global -auto-approve -at="$before" COLOR | has val
 waypoint config get -global -show | grep amber
 waypoint config erase -json -global -auto-approve COLOR | has
 
-waypoint token invite -json -role=viewer -subject=ines | has token uiUrl link
+# This is refused, because it needs a domain with HTTPS. api.txt has the fields of its result.
+(! waypoint token invite -json -role=viewer -subject=ines) 2>&1 | has error
