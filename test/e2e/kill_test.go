@@ -36,6 +36,7 @@ app "slow" {
 // TestKillAnyNode kills each node of three in turn, with SIGKILL, under a
 // running "logs -f", a running job and a steady writer, and starts it again.
 func TestKillAnyNode(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	deployHello(t, c)
@@ -60,6 +61,7 @@ func TestKillAnyNode(t *testing.T) {
 // time: running applications are not affected, no log line is lost, earlier writes
 // are there, and new ones succeed.
 func TestWholeClusterRestarts(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	deployHello(t, c)
@@ -98,6 +100,7 @@ func TestWholeClusterRestarts(t *testing.T) {
 // TestWithoutQuorumApplicationsAreReached kills two nodes of three: writes fail
 // with an error, while logs, exec and stale reads work through the remaining node.
 func TestWithoutQuorumApplicationsAreReached(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	deployHello(t, c)

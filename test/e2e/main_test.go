@@ -23,7 +23,8 @@ import (
 // binDir holds the binaries of this run. It is set once, before any test.
 var binDir string
 
-// withoutRoot matches the tests that "make test" runs. They need neither an engine nor the well-known ports.
+// withoutRoot matches the tests that "make test" runs. They need neither an engine nor the well-known ports, so they
+// can run in parallel.
 const withoutRoot = "^Test(KillAnyNode|WholeClusterRestarts|WithoutQuorumApplicationsAreReached|ClusterIsRestoredFromASnapshot|" +
 	"VariablesAreSealed|NoRequestFails|Upgrade|UpThroughFollower|MistakesAreRefused)$"
 

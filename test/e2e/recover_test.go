@@ -119,6 +119,7 @@ func (g *guided) stillKnows(ctx context.Context, name string) {
 
 // TestClusterIsRestoredFromASnapshot deletes a project by mistake, and then loses all nodes.
 func TestClusterIsRestoredFromASnapshot(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	g := newGuided(t, "operations/by-hand.md", startCluster(t, 1))
 	startSleeper(t, g.Cluster, ctx)

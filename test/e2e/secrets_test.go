@@ -17,6 +17,7 @@ import (
 // TestVariablesAreSealed looks for the values of variables in all that a cluster keeps and
 // shows: the Raft log and the other files of a node, its log, a snapshot, and the records.
 func TestVariablesAreSealed(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 1)
 	copyExample(t, c, "hello")

@@ -13,6 +13,7 @@ import (
 
 // TestNoRequestFails changes what runs of the shop while it is used, and then kills each node.
 func TestNoRequestFails(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	deployExample(t, c, "shop")

@@ -50,6 +50,7 @@ func buildReleases(t *testing.T) releases {
 // TestUpgrade upgrades a cluster from release 5.1 to 6.0 while it is used, as docs/operations/by-hand.md
 // describes it, but leaves an old entrypoint behind.
 func TestUpgrade(t *testing.T) {
+	t.Parallel()
 	r := buildReleases(t)
 	t.Run("rolling", func(t *testing.T) { rollingUpgrade(t, r) })
 	t.Run("a release is not skipped beside a running server", func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 // TestUpThroughFollower deploys through the address of a node that does not lead.
 func TestUpThroughFollower(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 3)
 	leader, err := c.Leader(ctx)
@@ -75,6 +76,7 @@ app "web" {
 // TestMistakesAreRefused makes the mistakes of a new operator and checks the error
 // messages, and that nothing is lost.
 func TestMistakesAreRefused(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	c := startCluster(t, 1)
 	first := c.Nodes[0]
