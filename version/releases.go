@@ -61,8 +61,8 @@ func Releases() []ReleaseRow {
 			Name:       "0.7",
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
-			Node:       Span{1, 8},
-			Changes:    "No protocol has changed.",
+			Node:       Span{1, 9},
+			Changes:    "With node version 9, a join token can have several uses.",
 		},
 	}, linkedReleases()...)
 }

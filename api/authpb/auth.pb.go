@@ -163,6 +163,9 @@ type Token struct {
 	JoinNodeId     string                 `protobuf:"bytes,11,opt,name=join_node_id,json=joinNodeId,proto3" json:"join_node_id,omitempty"`
 	JoinSerial     string                 `protobuf:"bytes,12,opt,name=join_serial,json=joinSerial,proto3" json:"join_serial,omitempty"`
 	JoinUsedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=join_used_at,json=joinUsedAt,proto3" json:"join_used_at,omitempty"`
+	// For join tokens with several uses, which have only join_used_at of the fields above. Since node version 9.
+	JoinUses    uint32   `protobuf:"varint,21,opt,name=join_uses,json=joinUses,proto3" json:"join_uses,omitempty"`
+	JoinNodeIds []string `protobuf:"bytes,22,rep,name=join_node_ids,json=joinNodeIds,proto3" json:"join_node_ids,omitempty"` // that have joined
 	// For user tokens only.
 	Role     Role     `protobuf:"varint,14,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"`
 	Projects []string `protobuf:"bytes,15,rep,name=projects,proto3" json:"projects,omitempty"` // that it is good for, sorted; empty: all
@@ -311,6 +314,20 @@ func (x *Token) GetJoinSerial() string {
 func (x *Token) GetJoinUsedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.JoinUsedAt
+	}
+	return nil
+}
+
+func (x *Token) GetJoinUses() uint32 {
+	if x != nil {
+		return x.JoinUses
+	}
+	return 0
+}
+
+func (x *Token) GetJoinNodeIds() []string {
+	if x != nil {
+		return x.JoinNodeIds
 	}
 	return nil
 }
@@ -1233,7 +1250,7 @@ var File_api_authpb_auth_proto protoreflect.FileDescriptor
 
 const file_api_authpb_auth_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\t\n" +
+	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\t\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x18\n" +
@@ -1256,7 +1273,9 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\vjoin_serial\x18\f \x01(\tR\n" +
 	"joinSerial\x12<\n" +
 	"\fjoin_used_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"joinUsedAt\x12'\n" +
+	"joinUsedAt\x12\x1b\n" +
+	"\tjoin_uses\x18\x15 \x01(\rR\bjoinUses\x12\"\n" +
+	"\rjoin_node_ids\x18\x16 \x03(\tR\vjoinNodeIds\x12'\n" +
 	"\x04role\x18\x0e \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12\x1a\n" +
 	"\bprojects\x18\x0f \x03(\tR\bprojects\x12\x17\n" +
 	"\x06issuer\x18\xaa\x06 \x01(\tR\x06issuer\x12\x12\n" +

@@ -77,7 +77,7 @@ func (x Authority_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Authority_State.Descriptor instead.
 func (Authority_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26, 0}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27, 0}
 }
 
 // Node is the membership record of a server node in the replicated state.
@@ -325,7 +325,8 @@ type Member struct {
 	Gossip   string                 `protobuf:"bytes,2,opt,name=gossip,proto3" json:"gossip,omitempty"`     // "alive", "suspect", "dead", "left", "unknown"
 	Suffrage string                 `protobuf:"bytes,3,opt,name=suffrage,proto3" json:"suffrage,omitempty"` // "voter", "nonvoter", "none"
 	Leader   bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	Self     bool                   `protobuf:"varint,5,opt,name=self,proto3" json:"self,omitempty"` // the node that answers
+	Self     bool                   `protobuf:"varint,5,opt,name=self,proto3" json:"self,omitempty"`     // the node that answers
+	Health   *Health                `protobuf:"bytes,17,opt,name=health,proto3" json:"health,omitempty"` // since release 0.7
 	// What only the node itself knows, if requested. All unset: it does not respond.
 	Archives       *ArchiveStatus `protobuf:"bytes,6,opt,name=archives,proto3" json:"archives,omitempty"`                                      // unset: the node saves none
 	AppliedIndex   uint64         `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`         // of the Raft log
@@ -402,6 +403,13 @@ func (x *Member) GetSelf() bool {
 	return false
 }
 
+func (x *Member) GetHealth() *Health {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
 func (x *Member) GetArchives() *ArchiveStatus {
 	if x != nil {
 		return x.Archives
@@ -444,6 +452,93 @@ func (x *Member) GetFailedDnsNames() []string {
 	return nil
 }
 
+// Health says how a server takes part in Raft.
+type Health struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// from_leader is false if the node that answers has no leader to ask. Then it only knows whether its own connection to
+	// the server works, and its list of servers may be old.
+	FromLeader    bool   `protobuf:"varint,1,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
+	Responds      bool   `protobuf:"varint,2,opt,name=responds,proto3" json:"responds,omitempty"`
+	LastContactMs uint64 `protobuf:"varint,3,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"` // 0: it leads, or has not answered this leader
+	Lag           uint64 `protobuf:"varint,4,opt,name=lag,proto3" json:"lag,omitempty"`                                            // log entries that it lacked at the last contact
+	Behind        bool   `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`                                      // it responds, but lacks entries that are more than 10 s old
+	GossipLost    bool   `protobuf:"varint,6,opt,name=gossip_lost,json=gossipLost,proto3" json:"gossip_lost,omitempty"`            // it responds, but gossip has missed it for a while
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Health) Reset() {
+	*x = Health{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Health) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Health) ProtoMessage() {}
+
+func (x *Health) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Health.ProtoReflect.Descriptor instead.
+func (*Health) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Health) GetFromLeader() bool {
+	if x != nil {
+		return x.FromLeader
+	}
+	return false
+}
+
+func (x *Health) GetResponds() bool {
+	if x != nil {
+		return x.Responds
+	}
+	return false
+}
+
+func (x *Health) GetLastContactMs() uint64 {
+	if x != nil {
+		return x.LastContactMs
+	}
+	return 0
+}
+
+func (x *Health) GetLag() uint64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *Health) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+func (x *Health) GetGossipLost() bool {
+	if x != nil {
+		return x.GossipLost
+	}
+	return false
+}
+
 // LogStatus describes what a node does with the log lines of apps.
 type LogStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -455,7 +550,7 @@ type LogStatus struct {
 
 func (x *LogStatus) Reset() {
 	*x = LogStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +562,7 @@ func (x *LogStatus) String() string {
 func (*LogStatus) ProtoMessage() {}
 
 func (x *LogStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +575,7 @@ func (x *LogStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogStatus.ProtoReflect.Descriptor instead.
 func (*LogStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LogStatus) GetHistory() *LogHistoryStatus {
@@ -513,7 +608,7 @@ type LogHistoryStatus struct {
 
 func (x *LogHistoryStatus) Reset() {
 	*x = LogHistoryStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +620,7 @@ func (x *LogHistoryStatus) String() string {
 func (*LogHistoryStatus) ProtoMessage() {}
 
 func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +633,7 @@ func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogHistoryStatus.ProtoReflect.Descriptor instead.
 func (*LogHistoryStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LogHistoryStatus) GetBytes() uint64 {
@@ -597,7 +692,7 @@ type LogDrainStatus struct {
 
 func (x *LogDrainStatus) Reset() {
 	*x = LogDrainStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +704,7 @@ func (x *LogDrainStatus) String() string {
 func (*LogDrainStatus) ProtoMessage() {}
 
 func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +717,7 @@ func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDrainStatus.ProtoReflect.Descriptor instead.
 func (*LogDrainStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LogDrainStatus) GetName() string {
@@ -675,7 +770,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +782,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +795,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ArchiveStatus) GetEvery() *durationpb.Duration {
@@ -740,7 +835,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +847,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +860,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MembersRequest) GetStatus() bool {
@@ -779,13 +874,14 @@ type MembersResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Members           []*Member              `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"` // sorted by name
 	ActiveNodeVersion uint32                 `protobuf:"varint,2,opt,name=active_node_version,json=activeNodeVersion,proto3" json:"active_node_version,omitempty"`
+	FailureTolerance  *int32                 `protobuf:"varint,3,opt,name=failure_tolerance,json=failureTolerance,proto3,oneof" json:"failure_tolerance,omitempty"` // how many more voters may fail; negative without a quorum; since release 0.7
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +893,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +906,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MembersResponse) GetMembers() []*Member {
@@ -827,6 +923,13 @@ func (x *MembersResponse) GetActiveNodeVersion() uint32 {
 	return 0
 }
 
+func (x *MembersResponse) GetFailureTolerance() int32 {
+	if x != nil && x.FailureTolerance != nil {
+		return *x.FailureTolerance
+	}
+	return 0
+}
+
 // Peer is a row of Raft's configuration as the answering node sees it.
 type Peer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -835,14 +938,15 @@ type Peer struct {
 	Addr          string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
 	Suffrage      string                 `protobuf:"bytes,4,opt,name=suffrage,proto3" json:"suffrage,omitempty"`
 	Leader        bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	LastContactMs uint64                 `protobuf:"varint,6,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"` // leader's view; 0 for the leader and for followers' answers
+	LastContactMs uint64                 `protobuf:"varint,6,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"` // leader's view; 0 for the leader, and without one
+	Health        *Health                `protobuf:"bytes,7,opt,name=health,proto3" json:"health,omitempty"`                                       // since release 0.7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +958,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +971,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Peer) GetId() string {
@@ -912,6 +1016,13 @@ func (x *Peer) GetLastContactMs() uint64 {
 	return 0
 }
 
+func (x *Peer) GetHealth() *Health {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
 type RaftPeersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -920,7 +1031,7 @@ type RaftPeersRequest struct {
 
 func (x *RaftPeersRequest) Reset() {
 	*x = RaftPeersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1043,7 @@ func (x *RaftPeersRequest) String() string {
 func (*RaftPeersRequest) ProtoMessage() {}
 
 func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,22 +1056,23 @@ func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersRequest.ProtoReflect.Descriptor instead.
 func (*RaftPeersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 type RaftPeersResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Peers         []*Peer                `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	CommitIndex   uint64                 `protobuf:"varint,4,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,5,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Peers            []*Peer                `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
+	Term             uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	CommitIndex      uint64                 `protobuf:"varint,4,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	AppliedIndex     uint64                 `protobuf:"varint,5,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	FailureTolerance *int32                 `protobuf:"varint,6,opt,name=failure_tolerance,json=failureTolerance,proto3,oneof" json:"failure_tolerance,omitempty"` // as in MembersResponse
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RaftPeersResponse) Reset() {
 	*x = RaftPeersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1084,7 @@ func (x *RaftPeersResponse) String() string {
 func (*RaftPeersResponse) ProtoMessage() {}
 
 func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1097,7 @@ func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersResponse.ProtoReflect.Descriptor instead.
 func (*RaftPeersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftPeersResponse) GetPeers() []*Peer {
@@ -1016,17 +1128,25 @@ func (x *RaftPeersResponse) GetAppliedIndex() uint64 {
 	return 0
 }
 
+func (x *RaftPeersResponse) GetFailureTolerance() int32 {
+	if x != nil && x.FailureTolerance != nil {
+		return *x.FailureTolerance
+	}
+	return 0
+}
+
 type CreateJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lifetime      *durationpb.Duration   `protobuf:"bytes,1,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                       // unset: 1 h
 	SecretHash    []byte                 `protobuf:"bytes,2,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"` // SHA-256 of the secret that the caller has made
+	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`                              // how many nodes may join with it; 0: one; more need node version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1158,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1171,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateJoinTokenRequest) GetLifetime() *durationpb.Duration {
@@ -1068,18 +1188,26 @@ func (x *CreateJoinTokenRequest) GetSecretHash() []byte {
 	return nil
 }
 
+func (x *CreateJoinTokenRequest) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
 type CreateJoinTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"` // the caller appends the secret, since servers do not know it
 	TokenId       string                 `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Uses          uint32                 `protobuf:"varint,4,opt,name=uses,proto3" json:"uses,omitempty"` // 0: the server has a release before 0.7, and the token works once
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1219,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1232,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CreateJoinTokenResponse) GetText() string {
@@ -1128,6 +1256,13 @@ func (x *CreateJoinTokenResponse) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *CreateJoinTokenResponse) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
 // JoinRequest is sent over a connection whose CA the joiner has checked
 // against the token's fingerprint.
 type JoinRequest struct {
@@ -1142,7 +1277,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1289,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1302,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -1214,7 +1349,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1361,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1374,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1309,7 +1444,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1456,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1469,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1367,7 +1502,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1514,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1527,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -1410,7 +1545,7 @@ type ComponentsRequest struct {
 
 func (x *ComponentsRequest) Reset() {
 	*x = ComponentsRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1557,7 @@ func (x *ComponentsRequest) String() string {
 func (*ComponentsRequest) ProtoMessage() {}
 
 func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1570,7 @@ func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsRequest.ProtoReflect.Descriptor instead.
 func (*ComponentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 // ComponentsResponse lists the builds that the servers talk to.
@@ -1453,7 +1588,7 @@ type ComponentsResponse struct {
 
 func (x *ComponentsResponse) Reset() {
 	*x = ComponentsResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1600,7 @@ func (x *ComponentsResponse) String() string {
 func (*ComponentsResponse) ProtoMessage() {}
 
 func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1613,7 @@ func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsResponse.ProtoReflect.Descriptor instead.
 func (*ComponentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ComponentsResponse) GetMembers() []*Member {
@@ -1536,7 +1671,7 @@ type Runners struct {
 
 func (x *Runners) Reset() {
 	*x = Runners{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1683,7 @@ func (x *Runners) String() string {
 func (*Runners) ProtoMessage() {}
 
 func (x *Runners) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1696,7 @@ func (x *Runners) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runners.ProtoReflect.Descriptor instead.
 func (*Runners) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Runners) GetName() string {
@@ -1607,7 +1742,7 @@ type Instances struct {
 
 func (x *Instances) Reset() {
 	*x = Instances{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1754,7 @@ func (x *Instances) String() string {
 func (*Instances) ProtoMessage() {}
 
 func (x *Instances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1767,7 @@ func (x *Instances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instances.ProtoReflect.Descriptor instead.
 func (*Instances) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Instances) GetApp() *apppb.Ref {
@@ -1691,7 +1826,7 @@ type CommandLine struct {
 
 func (x *CommandLine) Reset() {
 	*x = CommandLine{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1838,7 @@ func (x *CommandLine) String() string {
 func (*CommandLine) ProtoMessage() {}
 
 func (x *CommandLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1851,7 @@ func (x *CommandLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandLine.ProtoReflect.Descriptor instead.
 func (*CommandLine) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CommandLine) GetUser() string {
@@ -1767,7 +1902,7 @@ type CallRecord struct {
 
 func (x *CallRecord) Reset() {
 	*x = CallRecord{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1914,7 @@ func (x *CallRecord) String() string {
 func (*CallRecord) ProtoMessage() {}
 
 func (x *CallRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1927,7 @@ func (x *CallRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRecord.ProtoReflect.Descriptor instead.
 func (*CallRecord) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CallRecord) GetNodeId() string {
@@ -1831,7 +1966,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +1978,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +1991,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 // ListAuthoritiesResponse lists the certificate authorities (CAs) that clients can pin.
@@ -1872,7 +2007,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +2019,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +2032,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListAuthoritiesResponse) GetAuthorities() []*Authority {
@@ -1943,7 +2078,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2090,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2103,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Authority) GetFingerprint() string {
@@ -2033,7 +2168,7 @@ type NodeAuthority struct {
 
 func (x *NodeAuthority) Reset() {
 	*x = NodeAuthority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2180,7 @@ func (x *NodeAuthority) String() string {
 func (*NodeAuthority) ProtoMessage() {}
 
 func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2193,7 @@ func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAuthority.ProtoReflect.Descriptor instead.
 func (*NodeAuthority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeAuthority) GetName() string {
@@ -2097,7 +2232,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2244,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2257,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type ReplaceAuthorityResponse struct {
@@ -2133,7 +2268,7 @@ type ReplaceAuthorityResponse struct {
 
 func (x *ReplaceAuthorityResponse) Reset() {
 	*x = ReplaceAuthorityResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2280,7 @@ func (x *ReplaceAuthorityResponse) String() string {
 func (*ReplaceAuthorityResponse) ProtoMessage() {}
 
 func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2293,7 @@ func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type DrainRequest struct {
@@ -2171,7 +2306,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2318,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2331,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DrainRequest) GetNode() string {
@@ -2222,7 +2357,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2369,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2382,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainResponse) GetNode() *Node {
@@ -2266,7 +2401,7 @@ type DrainStatusRequest struct {
 
 func (x *DrainStatusRequest) Reset() {
 	*x = DrainStatusRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2413,7 @@ func (x *DrainStatusRequest) String() string {
 func (*DrainStatusRequest) ProtoMessage() {}
 
 func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2426,7 @@ func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusRequest.ProtoReflect.Descriptor instead.
 func (*DrainStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainStatusRequest) GetNode() string {
@@ -2325,7 +2460,7 @@ type DrainStatusResponse struct {
 
 func (x *DrainStatusResponse) Reset() {
 	*x = DrainStatusResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2472,7 @@ func (x *DrainStatusResponse) String() string {
 func (*DrainStatusResponse) ProtoMessage() {}
 
 func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2485,7 @@ func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusResponse.ProtoReflect.Descriptor instead.
 func (*DrainStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DrainStatusResponse) GetNode() *Node {
@@ -2449,7 +2584,7 @@ type UserStream struct {
 
 func (x *UserStream) Reset() {
 	*x = UserStream{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2596,7 @@ func (x *UserStream) String() string {
 func (*UserStream) ProtoMessage() {}
 
 func (x *UserStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2609,7 @@ func (x *UserStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserStream.ProtoReflect.Descriptor instead.
 func (*UserStream) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UserStream) GetUser() string {
@@ -2507,7 +2642,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2654,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2667,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeaderRequest) GetNode() string {
@@ -2552,7 +2687,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2699,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2712,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeaderResponse) GetLeader() *Node {
@@ -2603,7 +2738,7 @@ type AcceptClockRequest struct {
 
 func (x *AcceptClockRequest) Reset() {
 	*x = AcceptClockRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2750,7 @@ func (x *AcceptClockRequest) String() string {
 func (*AcceptClockRequest) ProtoMessage() {}
 
 func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2763,7 @@ func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockRequest.ProtoReflect.Descriptor instead.
 func (*AcceptClockRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AcceptClockRequest) GetCheck() bool {
@@ -2650,7 +2785,7 @@ type AcceptClockResponse struct {
 
 func (x *AcceptClockResponse) Reset() {
 	*x = AcceptClockResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2797,7 @@ func (x *AcceptClockResponse) String() string {
 func (*AcceptClockResponse) ProtoMessage() {}
 
 func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2810,7 @@ func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockResponse.ProtoReflect.Descriptor instead.
 func (*AcceptClockResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AcceptClockResponse) GetClusterTime() *timestamppb.Timestamp {
@@ -2716,7 +2851,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2863,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2876,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Archive) GetClusterId() string {
@@ -2808,7 +2943,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2955,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2968,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 type SaveSnapshotResponse struct {
@@ -2845,7 +2980,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2992,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3005,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -2891,7 +3026,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +3038,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +3051,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -2945,7 +3080,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3092,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3105,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreSnapshotResponse) GetArchive() *Archive {
@@ -3015,7 +3150,7 @@ type RestoreChange struct {
 
 func (x *RestoreChange) Reset() {
 	*x = RestoreChange{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3162,7 @@ func (x *RestoreChange) String() string {
 func (*RestoreChange) ProtoMessage() {}
 
 func (x *RestoreChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3175,7 @@ func (x *RestoreChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChange.ProtoReflect.Descriptor instead.
 func (*RestoreChange) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{44}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestoreChange) GetAction() string {
@@ -3107,19 +3242,29 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\fdns_provider\x18\x12 \x01(\v2\x1d.waypoint.cluster.DNSProviderR\vdnsProvider\"=\n" +
 	"\vDNSProvider\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
-	"\x05names\x18\x02 \x03(\tB\x04\x80\xe1\x182R\x05names\"\x89\x03\n" +
+	"\x05names\x18\x02 \x03(\tB\x04\x80\xe1\x182R\x05names\"\xbb\x03\n" +
 	"\x06Member\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\x12\x16\n" +
 	"\x06gossip\x18\x02 \x01(\tR\x06gossip\x12\x1a\n" +
 	"\bsuffrage\x18\x03 \x01(\tR\bsuffrage\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\bR\x06leader\x12\x12\n" +
-	"\x04self\x18\x05 \x01(\bR\x04self\x12;\n" +
+	"\x04self\x18\x05 \x01(\bR\x04self\x120\n" +
+	"\x06health\x18\x11 \x01(\v2\x18.waypoint.cluster.HealthR\x06health\x12;\n" +
 	"\barchives\x18\x06 \x01(\v2\x1f.waypoint.cluster.ArchiveStatusR\barchives\x12#\n" +
 	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\x12\x1c\n" +
 	"\tinstances\x18\b \x01(\rR\tinstances\x12\x18\n" +
 	"\arunners\x18\t \x01(\rR\arunners\x12/\n" +
 	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12(\n" +
-	"\x10failed_dns_names\x18\x10 \x03(\tR\x0efailedDnsNames\"\x83\x01\n" +
+	"\x10failed_dns_names\x18\x10 \x03(\tR\x0efailedDnsNames\"\xb8\x01\n" +
+	"\x06Health\x12\x1f\n" +
+	"\vfrom_leader\x18\x01 \x01(\bR\n" +
+	"fromLeader\x12\x1a\n" +
+	"\bresponds\x18\x02 \x01(\bR\bresponds\x12&\n" +
+	"\x0flast_contact_ms\x18\x03 \x01(\x04R\rlastContactMs\x12\x10\n" +
+	"\x03lag\x18\x04 \x01(\x04R\x03lag\x12\x16\n" +
+	"\x06behind\x18\x05 \x01(\bR\x06behind\x12\x1f\n" +
+	"\vgossip_lost\x18\x06 \x01(\bR\n" +
+	"gossipLost\"\x83\x01\n" +
 	"\tLogStatus\x12<\n" +
 	"\ahistory\x18\x01 \x01(\v2\".waypoint.cluster.LogHistoryStatusR\ahistory\x128\n" +
 	"\x06drains\x18\x02 \x03(\v2 .waypoint.cluster.LogDrainStatusR\x06drains\"\xf8\x01\n" +
@@ -3146,32 +3291,39 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\vhas_command\x18\x84\x02 \x01(\bR\n" +
 	"hasCommand\"(\n" +
 	"\x0eMembersRequest\x12\x16\n" +
-	"\x06status\x18\x01 \x01(\bR\x06status\"u\n" +
+	"\x06status\x18\x01 \x01(\bR\x06status\"\xbd\x01\n" +
 	"\x0fMembersResponse\x122\n" +
 	"\amembers\x18\x01 \x03(\v2\x18.waypoint.cluster.MemberR\amembers\x12.\n" +
-	"\x13active_node_version\x18\x02 \x01(\rR\x11activeNodeVersion\"\x9a\x01\n" +
+	"\x13active_node_version\x18\x02 \x01(\rR\x11activeNodeVersion\x120\n" +
+	"\x11failure_tolerance\x18\x03 \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
+	"\x12_failure_tolerance\"\xcc\x01\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x1a\n" +
 	"\bsuffrage\x18\x04 \x01(\tR\bsuffrage\x12\x16\n" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12&\n" +
-	"\x0flast_contact_ms\x18\x06 \x01(\x04R\rlastContactMs\"\x12\n" +
-	"\x10RaftPeersRequest\"\xa3\x01\n" +
+	"\x0flast_contact_ms\x18\x06 \x01(\x04R\rlastContactMs\x120\n" +
+	"\x06health\x18\a \x01(\v2\x18.waypoint.cluster.HealthR\x06health\"\x12\n" +
+	"\x10RaftPeersRequest\"\xeb\x01\n" +
 	"\x11RaftPeersResponse\x12,\n" +
 	"\x05peers\x18\x01 \x03(\v2\x16.waypoint.cluster.PeerR\x05peers\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12!\n" +
 	"\fcommit_index\x18\x04 \x01(\x04R\vcommitIndex\x12#\n" +
-	"\rapplied_index\x18\x05 \x01(\x04R\fappliedIndexJ\x04\b\x02\x10\x03\"v\n" +
+	"\rapplied_index\x18\x05 \x01(\x04R\fappliedIndex\x120\n" +
+	"\x11failure_tolerance\x18\x06 \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
+	"\x12_failure_toleranceJ\x04\b\x02\x10\x03\"\x8a\x01\n" +
 	"\x16CreateJoinTokenRequest\x125\n" +
 	"\blifetime\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\blifetime\x12%\n" +
 	"\vsecret_hash\x18\x02 \x01(\fB\x04\xf8\xe0\x18 R\n" +
-	"secretHash\"\x83\x01\n" +
+	"secretHash\x12\x12\n" +
+	"\x04uses\x18\x03 \x01(\rR\x04uses\"\x97\x01\n" +
 	"\x17CreateJoinTokenResponse\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x129\n" +
 	"\n" +
-	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x8d\x01\n" +
+	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x12\n" +
+	"\x04uses\x18\x04 \x01(\rR\x04uses\"\x8d\x01\n" +
 	"\vJoinRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x1d\n" +
 	"\x06secret\x18\x02 \x01(\fB\x05\xf8\xe0\x18\x80\x02R\x06secret\x12\x18\n" +
@@ -3365,150 +3517,153 @@ func file_api_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_api_clusterpb_cluster_proto_goTypes = []any{
 	(Authority_State)(0),             // 0: waypoint.cluster.Authority.State
 	(*Node)(nil),                     // 1: waypoint.cluster.Node
 	(*DNSProvider)(nil),              // 2: waypoint.cluster.DNSProvider
 	(*Member)(nil),                   // 3: waypoint.cluster.Member
-	(*LogStatus)(nil),                // 4: waypoint.cluster.LogStatus
-	(*LogHistoryStatus)(nil),         // 5: waypoint.cluster.LogHistoryStatus
-	(*LogDrainStatus)(nil),           // 6: waypoint.cluster.LogDrainStatus
-	(*ArchiveStatus)(nil),            // 7: waypoint.cluster.ArchiveStatus
-	(*MembersRequest)(nil),           // 8: waypoint.cluster.MembersRequest
-	(*MembersResponse)(nil),          // 9: waypoint.cluster.MembersResponse
-	(*Peer)(nil),                     // 10: waypoint.cluster.Peer
-	(*RaftPeersRequest)(nil),         // 11: waypoint.cluster.RaftPeersRequest
-	(*RaftPeersResponse)(nil),        // 12: waypoint.cluster.RaftPeersResponse
-	(*CreateJoinTokenRequest)(nil),   // 13: waypoint.cluster.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),  // 14: waypoint.cluster.CreateJoinTokenResponse
-	(*JoinRequest)(nil),              // 15: waypoint.cluster.JoinRequest
-	(*JoinResponse)(nil),             // 16: waypoint.cluster.JoinResponse
-	(*RemoveNodeRequest)(nil),        // 17: waypoint.cluster.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 18: waypoint.cluster.RemoveNodeResponse
-	(*ComponentsRequest)(nil),        // 19: waypoint.cluster.ComponentsRequest
-	(*ComponentsResponse)(nil),       // 20: waypoint.cluster.ComponentsResponse
-	(*Runners)(nil),                  // 21: waypoint.cluster.Runners
-	(*Instances)(nil),                // 22: waypoint.cluster.Instances
-	(*CommandLine)(nil),              // 23: waypoint.cluster.CommandLine
-	(*CallRecord)(nil),               // 24: waypoint.cluster.CallRecord
-	(*ListAuthoritiesRequest)(nil),   // 25: waypoint.cluster.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),  // 26: waypoint.cluster.ListAuthoritiesResponse
-	(*Authority)(nil),                // 27: waypoint.cluster.Authority
-	(*NodeAuthority)(nil),            // 28: waypoint.cluster.NodeAuthority
-	(*ReplaceAuthorityRequest)(nil),  // 29: waypoint.cluster.ReplaceAuthorityRequest
-	(*ReplaceAuthorityResponse)(nil), // 30: waypoint.cluster.ReplaceAuthorityResponse
-	(*DrainRequest)(nil),             // 31: waypoint.cluster.DrainRequest
-	(*DrainResponse)(nil),            // 32: waypoint.cluster.DrainResponse
-	(*DrainStatusRequest)(nil),       // 33: waypoint.cluster.DrainStatusRequest
-	(*DrainStatusResponse)(nil),      // 34: waypoint.cluster.DrainStatusResponse
-	(*UserStream)(nil),               // 35: waypoint.cluster.UserStream
-	(*TransferLeaderRequest)(nil),    // 36: waypoint.cluster.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),   // 37: waypoint.cluster.TransferLeaderResponse
-	(*AcceptClockRequest)(nil),       // 38: waypoint.cluster.AcceptClockRequest
-	(*AcceptClockResponse)(nil),      // 39: waypoint.cluster.AcceptClockResponse
-	(*Archive)(nil),                  // 40: waypoint.cluster.Archive
-	(*SaveSnapshotRequest)(nil),      // 41: waypoint.cluster.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),     // 42: waypoint.cluster.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),   // 43: waypoint.cluster.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),  // 44: waypoint.cluster.RestoreSnapshotResponse
-	(*RestoreChange)(nil),            // 45: waypoint.cluster.RestoreChange
-	(*versionpb.Build)(nil),          // 46: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil),    // 47: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 48: google.protobuf.Duration
-	(*apppb.Ref)(nil),                // 49: waypoint.app.Ref
+	(*Health)(nil),                   // 4: waypoint.cluster.Health
+	(*LogStatus)(nil),                // 5: waypoint.cluster.LogStatus
+	(*LogHistoryStatus)(nil),         // 6: waypoint.cluster.LogHistoryStatus
+	(*LogDrainStatus)(nil),           // 7: waypoint.cluster.LogDrainStatus
+	(*ArchiveStatus)(nil),            // 8: waypoint.cluster.ArchiveStatus
+	(*MembersRequest)(nil),           // 9: waypoint.cluster.MembersRequest
+	(*MembersResponse)(nil),          // 10: waypoint.cluster.MembersResponse
+	(*Peer)(nil),                     // 11: waypoint.cluster.Peer
+	(*RaftPeersRequest)(nil),         // 12: waypoint.cluster.RaftPeersRequest
+	(*RaftPeersResponse)(nil),        // 13: waypoint.cluster.RaftPeersResponse
+	(*CreateJoinTokenRequest)(nil),   // 14: waypoint.cluster.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),  // 15: waypoint.cluster.CreateJoinTokenResponse
+	(*JoinRequest)(nil),              // 16: waypoint.cluster.JoinRequest
+	(*JoinResponse)(nil),             // 17: waypoint.cluster.JoinResponse
+	(*RemoveNodeRequest)(nil),        // 18: waypoint.cluster.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 19: waypoint.cluster.RemoveNodeResponse
+	(*ComponentsRequest)(nil),        // 20: waypoint.cluster.ComponentsRequest
+	(*ComponentsResponse)(nil),       // 21: waypoint.cluster.ComponentsResponse
+	(*Runners)(nil),                  // 22: waypoint.cluster.Runners
+	(*Instances)(nil),                // 23: waypoint.cluster.Instances
+	(*CommandLine)(nil),              // 24: waypoint.cluster.CommandLine
+	(*CallRecord)(nil),               // 25: waypoint.cluster.CallRecord
+	(*ListAuthoritiesRequest)(nil),   // 26: waypoint.cluster.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),  // 27: waypoint.cluster.ListAuthoritiesResponse
+	(*Authority)(nil),                // 28: waypoint.cluster.Authority
+	(*NodeAuthority)(nil),            // 29: waypoint.cluster.NodeAuthority
+	(*ReplaceAuthorityRequest)(nil),  // 30: waypoint.cluster.ReplaceAuthorityRequest
+	(*ReplaceAuthorityResponse)(nil), // 31: waypoint.cluster.ReplaceAuthorityResponse
+	(*DrainRequest)(nil),             // 32: waypoint.cluster.DrainRequest
+	(*DrainResponse)(nil),            // 33: waypoint.cluster.DrainResponse
+	(*DrainStatusRequest)(nil),       // 34: waypoint.cluster.DrainStatusRequest
+	(*DrainStatusResponse)(nil),      // 35: waypoint.cluster.DrainStatusResponse
+	(*UserStream)(nil),               // 36: waypoint.cluster.UserStream
+	(*TransferLeaderRequest)(nil),    // 37: waypoint.cluster.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),   // 38: waypoint.cluster.TransferLeaderResponse
+	(*AcceptClockRequest)(nil),       // 39: waypoint.cluster.AcceptClockRequest
+	(*AcceptClockResponse)(nil),      // 40: waypoint.cluster.AcceptClockResponse
+	(*Archive)(nil),                  // 41: waypoint.cluster.Archive
+	(*SaveSnapshotRequest)(nil),      // 42: waypoint.cluster.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),     // 43: waypoint.cluster.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),   // 44: waypoint.cluster.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),  // 45: waypoint.cluster.RestoreSnapshotResponse
+	(*RestoreChange)(nil),            // 46: waypoint.cluster.RestoreChange
+	(*versionpb.Build)(nil),          // 47: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil),    // 48: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 49: google.protobuf.Duration
+	(*apppb.Ref)(nil),                // 50: waypoint.app.Ref
 }
 var file_api_clusterpb_cluster_proto_depIdxs = []int32{
-	46, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
-	47, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
-	47, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
-	47, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
-	47, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
+	47, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
+	48, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
+	48, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
+	48, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
+	48, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
 	2,  // 5: waypoint.cluster.Node.dns_provider:type_name -> waypoint.cluster.DNSProvider
 	1,  // 6: waypoint.cluster.Member.node:type_name -> waypoint.cluster.Node
-	7,  // 7: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
-	4,  // 8: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
-	5,  // 9: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
-	6,  // 10: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
-	47, // 11: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
-	47, // 12: waypoint.cluster.LogHistoryStatus.shortened_at:type_name -> google.protobuf.Timestamp
-	48, // 13: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
-	47, // 14: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
-	3,  // 15: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
-	10, // 16: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
-	48, // 17: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	47, // 18: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	1,  // 19: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
-	1,  // 20: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
-	1,  // 21: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
-	3,  // 22: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
-	21, // 23: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
-	22, // 24: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
-	23, // 25: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
-	24, // 26: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	46, // 27: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
-	49, // 28: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
-	46, // 29: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
-	46, // 30: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
-	47, // 31: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
-	47, // 32: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
-	27, // 33: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
-	28, // 34: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
-	24, // 35: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	0,  // 36: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
-	47, // 37: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
-	22, // 38: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
-	23, // 39: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
-	1,  // 40: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
-	1,  // 41: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
-	22, // 42: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
-	35, // 43: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	48, // 44: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
-	47, // 45: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
-	1,  // 46: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
-	1,  // 47: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
-	47, // 48: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
-	47, // 49: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
-	47, // 50: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
-	46, // 51: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
-	1,  // 52: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
-	40, // 53: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
-	47, // 54: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
-	45, // 55: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
-	49, // 56: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
-	8,  // 57: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
-	11, // 58: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
-	13, // 59: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
-	17, // 60: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
-	25, // 61: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
-	29, // 62: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
-	19, // 63: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
-	31, // 64: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
-	33, // 65: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
-	41, // 66: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
-	43, // 67: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
-	36, // 68: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
-	38, // 69: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	15, // 70: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
-	9,  // 71: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
-	12, // 72: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
-	14, // 73: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
-	18, // 74: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
-	26, // 75: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
-	30, // 76: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
-	20, // 77: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
-	32, // 78: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
-	34, // 79: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
-	42, // 80: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
-	44, // 81: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
-	37, // 82: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
-	39, // 83: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	16, // 84: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
-	71, // [71:85] is the sub-list for method output_type
-	57, // [57:71] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	4,  // 7: waypoint.cluster.Member.health:type_name -> waypoint.cluster.Health
+	8,  // 8: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
+	5,  // 9: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
+	6,  // 10: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
+	7,  // 11: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
+	48, // 12: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
+	48, // 13: waypoint.cluster.LogHistoryStatus.shortened_at:type_name -> google.protobuf.Timestamp
+	49, // 14: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
+	48, // 15: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
+	3,  // 16: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
+	4,  // 17: waypoint.cluster.Peer.health:type_name -> waypoint.cluster.Health
+	11, // 18: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
+	49, // 19: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	48, // 20: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	1,  // 21: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
+	1,  // 22: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
+	1,  // 23: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
+	3,  // 24: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
+	22, // 25: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
+	23, // 26: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
+	24, // 27: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
+	25, // 28: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	47, // 29: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
+	50, // 30: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
+	47, // 31: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
+	47, // 32: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
+	48, // 33: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
+	48, // 34: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
+	28, // 35: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
+	29, // 36: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
+	25, // 37: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	0,  // 38: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
+	48, // 39: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
+	23, // 40: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
+	24, // 41: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
+	1,  // 42: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
+	1,  // 43: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
+	23, // 44: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
+	36, // 45: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	49, // 46: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
+	48, // 47: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
+	1,  // 48: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
+	1,  // 49: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
+	48, // 50: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
+	48, // 51: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
+	48, // 52: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
+	47, // 53: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
+	1,  // 54: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
+	41, // 55: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
+	48, // 56: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
+	46, // 57: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
+	50, // 58: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
+	9,  // 59: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
+	12, // 60: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
+	14, // 61: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
+	18, // 62: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
+	26, // 63: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
+	30, // 64: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
+	20, // 65: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
+	32, // 66: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
+	34, // 67: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
+	42, // 68: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
+	44, // 69: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
+	37, // 70: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
+	39, // 71: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	16, // 72: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
+	10, // 73: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
+	13, // 74: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
+	15, // 75: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
+	19, // 76: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
+	27, // 77: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
+	31, // 78: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
+	21, // 79: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
+	33, // 80: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
+	35, // 81: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
+	43, // 82: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
+	45, // 83: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
+	38, // 84: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
+	40, // 85: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	17, // 86: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
+	73, // [73:87] is the sub-list for method output_type
+	59, // [59:73] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_api_clusterpb_cluster_proto_init() }
@@ -3516,13 +3671,15 @@ func file_api_clusterpb_cluster_proto_init() {
 	if File_api_clusterpb_cluster_proto != nil {
 		return
 	}
+	file_api_clusterpb_cluster_proto_msgTypes[9].OneofWrappers = []any{}
+	file_api_clusterpb_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_clusterpb_cluster_proto_rawDesc), len(file_api_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

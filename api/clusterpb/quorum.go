@@ -1,22 +1,38 @@
 package clusterpb
 
+import "slices"
+
 // Votes reports whether the server has a vote.
 func (m *Member) Votes() bool { return m.GetSuffrage() == "voter" }
 
-// Responds reports whether the server is alive, as the node that has listed it sees it.
-func (m *Member) Responds() bool { return m.GetGossip() == "alive" }
+// Responds reports whether the server answers the leader, or without a leader the node that has listed it.
+func (m *Member) Responds() bool {
+	if m.GetHealth() == nil { // Releases before 0.7 only tell what gossip says.
+		return m.GetGossip() == "alive"
+	}
+	return m.GetHealth().GetResponds()
+}
+
+// IsHealthy reports whether the server responds, and keeps up with the log.
+func (m *Member) IsHealthy() bool { return m.Responds() && !m.GetHealth().GetBehind() }
+
+// HasLeader reports whether the node that has listed the members knows of a leader.
+func HasLeader(members []*Member) bool { return slices.ContainsFunc(members, (*Member).GetLeader) }
+
+// ViewMayBeOld is what a node without a leader says about its view of the servers.
+const ViewMayBeOld = "This server has no leader, so its view may be old: if the others reach each other, they still work."
 
 // Quorum counts the voting servers for display and for advice. Raft does its own counting.
 type Quorum struct {
 	Voters int
-	Up     int // the voters that respond
+	Up     int // the voters that are healthy
 }
 
 // QuorumOf counts the voters among members.
 func QuorumOf(members []*Member) Quorum {
 	var q Quorum
 	for _, m := range members {
-		q.Count(m.Votes(), m.Responds())
+		q.Count(m.Votes(), m.IsHealthy())
 	}
 	return q
 }

@@ -287,6 +287,7 @@ type ConfirmResponse struct {
 	ClockSettled      bool                   `protobuf:"varint,2,opt,name=clock_settled,json=clockSettled,proto3" json:"clock_settled,omitempty"`                // as in the request
 	GossipKey         []byte                 `protobuf:"bytes,3,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`                          // if it was requested, and this node certainly has the current one
 	ClockSynchronized bool                   `protobuf:"varint,4,opt,name=clock_synchronized,json=clockSynchronized,proto3" json:"clock_synchronized,omitempty"` // the kernel says that NTP has set this clock; since release 0.6
+	CallerAddr        string                 `protobuf:"bytes,5,opt,name=caller_addr,json=callerAddr,proto3" json:"caller_addr,omitempty"`                       // where the caller has last started, as far as this node knows; since release 0.7
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -349,6 +350,102 @@ func (x *ConfirmResponse) GetClockSynchronized() bool {
 	return false
 }
 
+func (x *ConfirmResponse) GetCallerAddr() string {
+	if x != nil {
+		return x.CallerAddr
+	}
+	return ""
+}
+
+type HealthRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HealthRequest) Reset() {
+	*x = HealthRequest{}
+	mi := &file_api_nodepb_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HealthRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HealthRequest) ProtoMessage() {}
+
+func (x *HealthRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HealthRequest.ProtoReflect.Descriptor instead.
+func (*HealthRequest) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{6}
+}
+
+// HealthResponse is the leader's view of the servers in Raft's configuration. Since release 0.7.
+type HealthResponse struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Servers       map[string]*clusterpb.Health `protobuf:"bytes,1,rep,name=servers,proto3" json:"servers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by node ID
+	Connected     []string                     `protobuf:"bytes,2,rep,name=connected,proto3" json:"connected,omitempty"`                                                                       // IDs of the other servers that take the leader's calls
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HealthResponse) Reset() {
+	*x = HealthResponse{}
+	mi := &file_api_nodepb_node_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HealthResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HealthResponse) ProtoMessage() {}
+
+func (x *HealthResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HealthResponse.ProtoReflect.Descriptor instead.
+func (*HealthResponse) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HealthResponse) GetServers() map[string]*clusterpb.Health {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *HealthResponse) GetConnected() []string {
+	if x != nil {
+		return x.Connected
+	}
+	return nil
+}
+
 // RemoveNodeRequest forwards a user's request, with the user's token and request id.
 type RemoveNodeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -363,7 +460,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[6]
+	mi := &file_api_nodepb_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +472,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[6]
+	mi := &file_api_nodepb_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +485,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{6}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() string {
@@ -435,7 +532,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[7]
+	mi := &file_api_nodepb_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -447,7 +544,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[7]
+	mi := &file_api_nodepb_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -460,7 +557,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{7}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveNodeResponse) GetIndex() uint64 {
@@ -480,7 +577,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[8]
+	mi := &file_api_nodepb_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +589,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[8]
+	mi := &file_api_nodepb_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +602,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{8}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -523,7 +620,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[9]
+	mi := &file_api_nodepb_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -535,7 +632,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[9]
+	mi := &file_api_nodepb_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -548,7 +645,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{9}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{11}
 }
 
 // RootKeysRequest lists the keys of the receiver's root keyring.
@@ -563,7 +660,7 @@ type RootKeysRequest struct {
 
 func (x *RootKeysRequest) Reset() {
 	*x = RootKeysRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[10]
+	mi := &file_api_nodepb_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +672,7 @@ func (x *RootKeysRequest) String() string {
 func (*RootKeysRequest) ProtoMessage() {}
 
 func (x *RootKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[10]
+	mi := &file_api_nodepb_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +685,7 @@ func (x *RootKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeysRequest.ProtoReflect.Descriptor instead.
 func (*RootKeysRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{10}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RootKeysRequest) GetKeyring() []byte {
@@ -622,7 +719,7 @@ type RootKeysResponse struct {
 
 func (x *RootKeysResponse) Reset() {
 	*x = RootKeysResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[11]
+	mi := &file_api_nodepb_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +731,7 @@ func (x *RootKeysResponse) String() string {
 func (*RootKeysResponse) ProtoMessage() {}
 
 func (x *RootKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[11]
+	mi := &file_api_nodepb_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +744,7 @@ func (x *RootKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeysResponse.ProtoReflect.Descriptor instead.
 func (*RootKeysResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{11}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RootKeysResponse) GetNodes() []*NodeKeys {
@@ -676,7 +773,7 @@ type NodeKeys struct {
 
 func (x *NodeKeys) Reset() {
 	*x = NodeKeys{}
-	mi := &file_api_nodepb_node_proto_msgTypes[12]
+	mi := &file_api_nodepb_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +785,7 @@ func (x *NodeKeys) String() string {
 func (*NodeKeys) ProtoMessage() {}
 
 func (x *NodeKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[12]
+	mi := &file_api_nodepb_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +798,7 @@ func (x *NodeKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeKeys.ProtoReflect.Descriptor instead.
 func (*NodeKeys) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{12}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeKeys) GetNodeId() string {
@@ -743,7 +840,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[13]
+	mi := &file_api_nodepb_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +852,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[13]
+	mi := &file_api_nodepb_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +865,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{13}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StatusRequest) GetVitals() bool {
@@ -804,7 +901,7 @@ type UseRequest struct {
 
 func (x *UseRequest) Reset() {
 	*x = UseRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +913,7 @@ func (x *UseRequest) String() string {
 func (*UseRequest) ProtoMessage() {}
 
 func (x *UseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +926,7 @@ func (x *UseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseRequest.ProtoReflect.Descriptor instead.
 func (*UseRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{14}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UseRequest) GetEpoch() string {
@@ -878,7 +975,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[15]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +987,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[15]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1000,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{15}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StatusResponse) GetAppliedIndex() uint64 {
@@ -1022,7 +1119,7 @@ type DNSProviderStatus struct {
 
 func (x *DNSProviderStatus) Reset() {
 	*x = DNSProviderStatus{}
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1131,7 @@ func (x *DNSProviderStatus) String() string {
 func (*DNSProviderStatus) ProtoMessage() {}
 
 func (x *DNSProviderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1144,7 @@ func (x *DNSProviderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProviderStatus.ProtoReflect.Descriptor instead.
 func (*DNSProviderStatus) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DNSProviderStatus) GetError() string {
@@ -1082,7 +1179,7 @@ type Vitals struct {
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +1191,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +1204,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Vitals) GetDisks() []*runnerpb.Disk {
@@ -1170,7 +1267,7 @@ type SiteRequests struct {
 
 func (x *SiteRequests) Reset() {
 	*x = SiteRequests{}
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1279,7 @@ func (x *SiteRequests) String() string {
 func (*SiteRequests) ProtoMessage() {}
 
 func (x *SiteRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1292,7 @@ func (x *SiteRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteRequests.ProtoReflect.Descriptor instead.
 func (*SiteRequests) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SiteRequests) GetApp() *apppb.Ref {
@@ -1225,7 +1322,7 @@ type Outcomes struct {
 
 func (x *Outcomes) Reset() {
 	*x = Outcomes{}
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1334,7 @@ func (x *Outcomes) String() string {
 func (*Outcomes) ProtoMessage() {}
 
 func (x *Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1347,7 @@ func (x *Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
 func (*Outcomes) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Outcomes) GetAnswered() uint32 {
@@ -1291,7 +1388,7 @@ type Validity struct {
 
 func (x *Validity) Reset() {
 	*x = Validity{}
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1400,7 @@ func (x *Validity) String() string {
 func (*Validity) ProtoMessage() {}
 
 func (x *Validity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1413,7 @@ func (x *Validity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validity.ProtoReflect.Descriptor instead.
 func (*Validity) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Validity) GetNotBefore() *timestamppb.Timestamp {
@@ -1342,7 +1439,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1451,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1464,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewLeasesRequest) GetRenewals() []*Renewal {
@@ -1387,7 +1484,7 @@ type Renewal struct {
 
 func (x *Renewal) Reset() {
 	*x = Renewal{}
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1496,7 @@ func (x *Renewal) String() string {
 func (*Renewal) ProtoMessage() {}
 
 func (x *Renewal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1509,7 @@ func (x *Renewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewal.ProtoReflect.Descriptor instead.
 func (*Renewal) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Renewal) GetFence() *deploymentpb.Fence {
@@ -1438,7 +1535,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1547,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1560,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []bool {
@@ -1484,7 +1581,7 @@ type RenewLockRequest struct {
 
 func (x *RenewLockRequest) Reset() {
 	*x = RenewLockRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1593,7 @@ func (x *RenewLockRequest) String() string {
 func (*RenewLockRequest) ProtoMessage() {}
 
 func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1606,7 @@ func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockRequest.ProtoReflect.Descriptor instead.
 func (*RenewLockRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RenewLockRequest) GetNamespace() string {
@@ -1535,7 +1632,7 @@ type RenewLockResponse struct {
 
 func (x *RenewLockResponse) Reset() {
 	*x = RenewLockResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1644,7 @@ func (x *RenewLockResponse) String() string {
 func (*RenewLockResponse) ProtoMessage() {}
 
 func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1657,7 @@ func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockResponse.ProtoReflect.Descriptor instead.
 func (*RenewLockResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RenewLockResponse) GetTtl() int64 {
@@ -1587,7 +1684,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1696,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1709,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogsRequest) GetInstanceId() string {
@@ -1674,7 +1771,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1783,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1796,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogsResponse) GetBatch() *logspb.Batch {
@@ -1729,7 +1826,7 @@ type CountLinesRequest struct {
 
 func (x *CountLinesRequest) Reset() {
 	*x = CountLinesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +1838,7 @@ func (x *CountLinesRequest) String() string {
 func (*CountLinesRequest) ProtoMessage() {}
 
 func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +1851,7 @@ func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesRequest.ProtoReflect.Descriptor instead.
 func (*CountLinesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CountLinesRequest) GetInstanceIds() []string {
@@ -1794,7 +1891,7 @@ type CountLinesResponse struct {
 
 func (x *CountLinesResponse) Reset() {
 	*x = CountLinesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1903,7 @@ func (x *CountLinesResponse) String() string {
 func (*CountLinesResponse) ProtoMessage() {}
 
 func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1916,7 @@ func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesResponse.ProtoReflect.Descriptor instead.
 func (*CountLinesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
@@ -1846,7 +1943,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1955,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1968,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConnectRequest) GetInstanceId() string {
@@ -1932,7 +2029,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2041,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2054,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
 }
 
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
@@ -1978,7 +2075,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2087,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2100,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -2057,7 +2154,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2166,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2179,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -2103,7 +2200,7 @@ type ProbeURLRequest struct {
 
 func (x *ProbeURLRequest) Reset() {
 	*x = ProbeURLRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2212,7 @@ func (x *ProbeURLRequest) String() string {
 func (*ProbeURLRequest) ProtoMessage() {}
 
 func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2225,7 @@ func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLRequest.ProtoReflect.Descriptor instead.
 func (*ProbeURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ProbeURLRequest) GetNodeId() string {
@@ -2147,7 +2244,7 @@ type ProbeURLResponse struct {
 
 func (x *ProbeURLResponse) Reset() {
 	*x = ProbeURLResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2256,7 @@ func (x *ProbeURLResponse) String() string {
 func (*ProbeURLResponse) ProtoMessage() {}
 
 func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2269,7 @@ func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLResponse.ProtoReflect.Descriptor instead.
 func (*ProbeURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProbeURLResponse) GetError() string {
@@ -2192,7 +2289,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2301,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2314,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -2246,7 +2343,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[37]
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2355,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[37]
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2368,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{37}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2310,7 +2407,7 @@ type JournalProgressRequest struct {
 
 func (x *JournalProgressRequest) Reset() {
 	*x = JournalProgressRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2419,7 @@ func (x *JournalProgressRequest) String() string {
 func (*JournalProgressRequest) ProtoMessage() {}
 
 func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2432,7 @@ func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressRequest.ProtoReflect.Descriptor instead.
 func (*JournalProgressRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
 }
 
 type JournalProgressResponse struct {
@@ -2347,7 +2444,7 @@ type JournalProgressResponse struct {
 
 func (x *JournalProgressResponse) Reset() {
 	*x = JournalProgressResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2456,7 @@ func (x *JournalProgressResponse) String() string {
 func (*JournalProgressResponse) ProtoMessage() {}
 
 func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2469,7 @@ func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressResponse.ProtoReflect.Descriptor instead.
 func (*JournalProgressResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JournalProgressResponse) GetWorkspaces() []*journalpb.Progress {
@@ -2393,7 +2490,7 @@ type JournalActionRequest struct {
 
 func (x *JournalActionRequest) Reset() {
 	*x = JournalActionRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2502,7 @@ func (x *JournalActionRequest) String() string {
 func (*JournalActionRequest) ProtoMessage() {}
 
 func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2515,7 @@ func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionRequest.ProtoReflect.Descriptor instead.
 func (*JournalActionRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JournalActionRequest) GetInstanceId() string {
@@ -2444,7 +2541,7 @@ type JournalActionResponse struct {
 
 func (x *JournalActionResponse) Reset() {
 	*x = JournalActionResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2553,7 @@ func (x *JournalActionResponse) String() string {
 func (*JournalActionResponse) ProtoMessage() {}
 
 func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2566,7 @@ func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionResponse.ProtoReflect.Descriptor instead.
 func (*JournalActionResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JournalActionResponse) GetOutput() string {
@@ -2498,13 +2595,22 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\n" +
 	"gossip_key\x18\x02 \x01(\bR\tgossipKey\x12&\n" +
 	"\fclocks_ahead\x18\x03 \x01(\x03H\x00R\vclocksAhead\x88\x01\x01B\x0f\n" +
-	"\r_clocks_ahead\"\x98\x01\n" +
+	"\r_clocks_ahead\"\xb9\x01\n" +
 	"\x0fConfirmResponse\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12#\n" +
 	"\rclock_settled\x18\x02 \x01(\bR\fclockSettled\x12\x1d\n" +
 	"\n" +
 	"gossip_key\x18\x03 \x01(\fR\tgossipKey\x12-\n" +
-	"\x12clock_synchronized\x18\x04 \x01(\bR\x11clockSynchronized\"\x9e\x01\n" +
+	"\x12clock_synchronized\x18\x04 \x01(\bR\x11clockSynchronized\x12\x1f\n" +
+	"\vcaller_addr\x18\x05 \x01(\tR\n" +
+	"callerAddr\"\x0f\n" +
+	"\rHealthRequest\"\xca\x01\n" +
+	"\x0eHealthResponse\x12D\n" +
+	"\aservers\x18\x01 \x03(\v2*.waypoint.node.HealthResponse.ServersEntryR\aservers\x12\x1c\n" +
+	"\tconnected\x18\x02 \x03(\tR\tconnected\x1aT\n" +
+	"\fServersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.waypoint.cluster.HealthR\x05value:\x028\x01\"\x9e\x01\n" +
 	"\x11RemoveNodeRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x1d\n" +
@@ -2656,13 +2762,15 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"instanceId\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\"/\n" +
 	"\x15JournalActionResponse\x12\x16\n" +
-	"\x06output\x18\x01 \x01(\tR\x06output2\xbe\r\n" +
+	"\x06output\x18\x01 \x01(\tR\x06output2\x90\x0e\n" +
 	"\vNodeService\x12M\n" +
 	"\x05Apply\x12\x1b.waypoint.node.ApplyRequest\x1a\x1c.waypoint.node.ApplyResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12Y\n" +
 	"\tReadIndex\x12\x1f.waypoint.node.ReadIndexRequest\x1a .waypoint.node.ReadIndexResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12S\n" +
 	"\aConfirm\x12\x1d.waypoint.node.ConfirmRequest\x1a\x1e.waypoint.node.ConfirmResponse\"\t\xea\xe0\x18\x05\n" +
+	"\x01\x05\x10\x04\x12P\n" +
+	"\x06Health\x12\x1c.waypoint.node.HealthRequest\x1a\x1d.waypoint.node.HealthResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12\\\n" +
 	"\n" +
 	"RemoveNode\x12 .waypoint.node.RemoveNodeRequest\x1a!.waypoint.node.RemoveNodeResponse\"\t\xea\xe0\x18\x05\n" +
@@ -2711,7 +2819,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2719,139 +2827,147 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*ReadIndexResponse)(nil),             // 3: waypoint.node.ReadIndexResponse
 	(*ConfirmRequest)(nil),                // 4: waypoint.node.ConfirmRequest
 	(*ConfirmResponse)(nil),               // 5: waypoint.node.ConfirmResponse
-	(*RemoveNodeRequest)(nil),             // 6: waypoint.node.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 7: waypoint.node.RemoveNodeResponse
-	(*TransferLeaderRequest)(nil),         // 8: waypoint.node.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),        // 9: waypoint.node.TransferLeaderResponse
-	(*RootKeysRequest)(nil),               // 10: waypoint.node.RootKeysRequest
-	(*RootKeysResponse)(nil),              // 11: waypoint.node.RootKeysResponse
-	(*NodeKeys)(nil),                      // 12: waypoint.node.NodeKeys
-	(*StatusRequest)(nil),                 // 13: waypoint.node.StatusRequest
-	(*UseRequest)(nil),                    // 14: waypoint.node.UseRequest
-	(*StatusResponse)(nil),                // 15: waypoint.node.StatusResponse
-	(*DNSProviderStatus)(nil),             // 16: waypoint.node.DNSProviderStatus
-	(*Vitals)(nil),                        // 17: waypoint.node.Vitals
-	(*SiteRequests)(nil),                  // 18: waypoint.node.SiteRequests
-	(*Outcomes)(nil),                      // 19: waypoint.node.Outcomes
-	(*Validity)(nil),                      // 20: waypoint.node.Validity
-	(*RenewLeasesRequest)(nil),            // 21: waypoint.node.RenewLeasesRequest
-	(*Renewal)(nil),                       // 22: waypoint.node.Renewal
-	(*RenewLeasesResponse)(nil),           // 23: waypoint.node.RenewLeasesResponse
-	(*RenewLockRequest)(nil),              // 24: waypoint.node.RenewLockRequest
-	(*RenewLockResponse)(nil),             // 25: waypoint.node.RenewLockResponse
-	(*LogsRequest)(nil),                   // 26: waypoint.node.LogsRequest
-	(*LogsResponse)(nil),                  // 27: waypoint.node.LogsResponse
-	(*CountLinesRequest)(nil),             // 28: waypoint.node.CountLinesRequest
-	(*CountLinesResponse)(nil),            // 29: waypoint.node.CountLinesResponse
-	(*ConnectRequest)(nil),                // 30: waypoint.node.ConnectRequest
-	(*ConnectResponse)(nil),               // 31: waypoint.node.ConnectResponse
-	(*DrainRequest)(nil),                  // 32: waypoint.node.DrainRequest
-	(*DrainResponse)(nil),                 // 33: waypoint.node.DrainResponse
-	(*ProbeURLRequest)(nil),               // 34: waypoint.node.ProbeURLRequest
-	(*ProbeURLResponse)(nil),              // 35: waypoint.node.ProbeURLResponse
-	(*JobOutputRequest)(nil),              // 36: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 37: waypoint.node.JobOutputResponse
-	(*JournalProgressRequest)(nil),        // 38: waypoint.node.JournalProgressRequest
-	(*JournalProgressResponse)(nil),       // 39: waypoint.node.JournalProgressResponse
-	(*JournalActionRequest)(nil),          // 40: waypoint.node.JournalActionRequest
-	(*JournalActionResponse)(nil),         // 41: waypoint.node.JournalActionResponse
-	nil,                                   // 42: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 43: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 44: waypoint.command.Result
-	(*runnerpb.Look)(nil),                 // 45: waypoint.runner.Look
-	(*clusterpb.UserStream)(nil),          // 46: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 47: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 48: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 49: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 50: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 51: waypoint.cluster.LogStatus
-	(*runnerpb.Looked)(nil),               // 52: waypoint.runner.Looked
-	(*runnerpb.Disk)(nil),                 // 53: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 54: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 55: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 56: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 57: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 58: waypoint.logs.Volume
-	(*journalpb.Progress)(nil),            // 59: waypoint.journal.Progress
-	(*clusterpb.AcceptClockRequest)(nil),  // 60: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 61: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 62: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 63: waypoint.exec.Output
+	(*HealthRequest)(nil),                 // 6: waypoint.node.HealthRequest
+	(*HealthResponse)(nil),                // 7: waypoint.node.HealthResponse
+	(*RemoveNodeRequest)(nil),             // 8: waypoint.node.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 9: waypoint.node.RemoveNodeResponse
+	(*TransferLeaderRequest)(nil),         // 10: waypoint.node.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),        // 11: waypoint.node.TransferLeaderResponse
+	(*RootKeysRequest)(nil),               // 12: waypoint.node.RootKeysRequest
+	(*RootKeysResponse)(nil),              // 13: waypoint.node.RootKeysResponse
+	(*NodeKeys)(nil),                      // 14: waypoint.node.NodeKeys
+	(*StatusRequest)(nil),                 // 15: waypoint.node.StatusRequest
+	(*UseRequest)(nil),                    // 16: waypoint.node.UseRequest
+	(*StatusResponse)(nil),                // 17: waypoint.node.StatusResponse
+	(*DNSProviderStatus)(nil),             // 18: waypoint.node.DNSProviderStatus
+	(*Vitals)(nil),                        // 19: waypoint.node.Vitals
+	(*SiteRequests)(nil),                  // 20: waypoint.node.SiteRequests
+	(*Outcomes)(nil),                      // 21: waypoint.node.Outcomes
+	(*Validity)(nil),                      // 22: waypoint.node.Validity
+	(*RenewLeasesRequest)(nil),            // 23: waypoint.node.RenewLeasesRequest
+	(*Renewal)(nil),                       // 24: waypoint.node.Renewal
+	(*RenewLeasesResponse)(nil),           // 25: waypoint.node.RenewLeasesResponse
+	(*RenewLockRequest)(nil),              // 26: waypoint.node.RenewLockRequest
+	(*RenewLockResponse)(nil),             // 27: waypoint.node.RenewLockResponse
+	(*LogsRequest)(nil),                   // 28: waypoint.node.LogsRequest
+	(*LogsResponse)(nil),                  // 29: waypoint.node.LogsResponse
+	(*CountLinesRequest)(nil),             // 30: waypoint.node.CountLinesRequest
+	(*CountLinesResponse)(nil),            // 31: waypoint.node.CountLinesResponse
+	(*ConnectRequest)(nil),                // 32: waypoint.node.ConnectRequest
+	(*ConnectResponse)(nil),               // 33: waypoint.node.ConnectResponse
+	(*DrainRequest)(nil),                  // 34: waypoint.node.DrainRequest
+	(*DrainResponse)(nil),                 // 35: waypoint.node.DrainResponse
+	(*ProbeURLRequest)(nil),               // 36: waypoint.node.ProbeURLRequest
+	(*ProbeURLResponse)(nil),              // 37: waypoint.node.ProbeURLResponse
+	(*JobOutputRequest)(nil),              // 38: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 39: waypoint.node.JobOutputResponse
+	(*JournalProgressRequest)(nil),        // 40: waypoint.node.JournalProgressRequest
+	(*JournalProgressResponse)(nil),       // 41: waypoint.node.JournalProgressResponse
+	(*JournalActionRequest)(nil),          // 42: waypoint.node.JournalActionRequest
+	(*JournalActionResponse)(nil),         // 43: waypoint.node.JournalActionResponse
+	nil,                                   // 44: waypoint.node.HealthResponse.ServersEntry
+	nil,                                   // 45: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 46: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 47: waypoint.command.Result
+	(*runnerpb.Look)(nil),                 // 48: waypoint.runner.Look
+	(*clusterpb.UserStream)(nil),          // 49: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 50: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 51: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 52: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 53: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 54: waypoint.cluster.LogStatus
+	(*runnerpb.Looked)(nil),               // 55: waypoint.runner.Looked
+	(*runnerpb.Disk)(nil),                 // 56: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 57: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 58: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 59: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 60: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 61: waypoint.logs.Volume
+	(*journalpb.Progress)(nil),            // 62: waypoint.journal.Progress
+	(*clusterpb.Health)(nil),              // 63: waypoint.cluster.Health
+	(*clusterpb.AcceptClockRequest)(nil),  // 64: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 65: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 66: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 67: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	43, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	44, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
-	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
-	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	45, // 4: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
-	46, // 5: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	47, // 6: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	48, // 7: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	49, // 8: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	50, // 9: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	51, // 10: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
-	17, // 11: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	16, // 12: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
-	52, // 13: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
-	53, // 14: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	54, // 15: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	42, // 16: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	18, // 17: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	55, // 18: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
-	19, // 19: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	47, // 20: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	47, // 21: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	22, // 22: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	56, // 23: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	57, // 24: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	58, // 25: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	55, // 26: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	56, // 27: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	59, // 28: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
-	20, // 29: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 30: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 31: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 32: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 33: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 34: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	60, // 35: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 36: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 37: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	21, // 38: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	24, // 39: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	26, // 40: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	28, // 41: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	61, // 42: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	30, // 43: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	32, // 44: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	34, // 45: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	38, // 46: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
-	40, // 47: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
-	36, // 48: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 49: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 50: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 51: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 52: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 53: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	62, // 54: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 55: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 56: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	23, // 57: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	25, // 58: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	27, // 59: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	29, // 60: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	63, // 61: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	31, // 62: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	33, // 63: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	35, // 64: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	39, // 65: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
-	41, // 66: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
-	37, // 67: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	49, // [49:68] is the sub-list for method output_type
-	30, // [30:49] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	46, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	47, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	44, // 2: waypoint.node.HealthResponse.servers:type_name -> waypoint.node.HealthResponse.ServersEntry
+	14, // 3: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
+	16, // 4: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
+	48, // 5: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
+	49, // 6: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	50, // 7: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	51, // 8: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	52, // 9: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	53, // 10: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	54, // 11: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	19, // 12: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
+	18, // 13: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
+	55, // 14: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
+	56, // 15: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	57, // 16: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	45, // 17: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	20, // 18: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
+	58, // 19: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	21, // 20: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
+	50, // 21: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	50, // 22: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	24, // 23: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	59, // 24: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	60, // 25: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	61, // 26: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	58, // 27: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	59, // 28: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	62, // 29: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
+	63, // 30: waypoint.node.HealthResponse.ServersEntry.value:type_name -> waypoint.cluster.Health
+	22, // 31: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 32: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 33: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 34: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 35: waypoint.node.NodeService.Health:input_type -> waypoint.node.HealthRequest
+	8,  // 36: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	10, // 37: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	64, // 38: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	12, // 39: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	15, // 40: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	23, // 41: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	26, // 42: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	28, // 43: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	30, // 44: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	65, // 45: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	32, // 46: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	34, // 47: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	36, // 48: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	40, // 49: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
+	42, // 50: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
+	38, // 51: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 52: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 53: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 54: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 55: waypoint.node.NodeService.Health:output_type -> waypoint.node.HealthResponse
+	9,  // 56: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	11, // 57: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	66, // 58: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	13, // 59: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	17, // 60: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	25, // 61: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	27, // 62: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	29, // 63: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	31, // 64: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	67, // 65: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	33, // 66: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	35, // 67: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	37, // 68: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	41, // 69: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
+	43, // 70: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
+	39, // 71: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	52, // [52:72] is the sub-list for method output_type
+	32, // [32:52] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -2866,7 +2982,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

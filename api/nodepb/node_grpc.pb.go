@@ -26,6 +26,7 @@ const (
 	NodeService_Apply_FullMethodName           = "/waypoint.node.NodeService/Apply"
 	NodeService_ReadIndex_FullMethodName       = "/waypoint.node.NodeService/ReadIndex"
 	NodeService_Confirm_FullMethodName         = "/waypoint.node.NodeService/Confirm"
+	NodeService_Health_FullMethodName          = "/waypoint.node.NodeService/Health"
 	NodeService_RemoveNode_FullMethodName      = "/waypoint.node.NodeService/RemoveNode"
 	NodeService_TransferLeader_FullMethodName  = "/waypoint.node.NodeService/TransferLeader"
 	NodeService_AcceptClock_FullMethodName     = "/waypoint.node.NodeService/AcceptClock"
@@ -55,6 +56,8 @@ type NodeServiceClient interface {
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
 	// Confirm answers members only, and returns the time of this node's clock.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
+	// Health returns the leader's view of the servers. A follower answers UNAVAILABLE.
+	Health(ctx context.Context, in *HealthRequest, opts ...grpc.CallOption) (*HealthResponse, error)
 	// RemoveNode makes the leader remove a node. A leader that is to remove
 	// itself transfers leadership and answers UNAVAILABLE; a retry reaches the
 	// new leader.
@@ -115,6 +118,16 @@ func (c *nodeServiceClient) Confirm(ctx context.Context, in *ConfirmRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConfirmResponse)
 	err := c.cc.Invoke(ctx, NodeService_Confirm_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeServiceClient) Health(ctx context.Context, in *HealthRequest, opts ...grpc.CallOption) (*HealthResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HealthResponse)
+	err := c.cc.Invoke(ctx, NodeService_Health_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -313,6 +326,8 @@ type NodeServiceServer interface {
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
 	// Confirm answers members only, and returns the time of this node's clock.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
+	// Health returns the leader's view of the servers. A follower answers UNAVAILABLE.
+	Health(context.Context, *HealthRequest) (*HealthResponse, error)
 	// RemoveNode makes the leader remove a node. A leader that is to remove
 	// itself transfers leadership and answers UNAVAILABLE; a retry reaches the
 	// new leader.
@@ -357,6 +372,9 @@ func (UnimplementedNodeServiceServer) ReadIndex(context.Context, *ReadIndexReque
 }
 func (UnimplementedNodeServiceServer) Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
+}
+func (UnimplementedNodeServiceServer) Health(context.Context, *HealthRequest) (*HealthResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Health not implemented")
 }
 func (UnimplementedNodeServiceServer) RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveNode not implemented")
@@ -477,6 +495,24 @@ func _NodeService_Confirm_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(NodeServiceServer).Confirm(ctx, req.(*ConfirmRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeService_Health_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HealthRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).Health(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_Health_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).Health(ctx, req.(*HealthRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -762,6 +798,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Confirm",
 			Handler:    _NodeService_Confirm_Handler,
+		},
+		{
+			MethodName: "Health",
+			Handler:    _NodeService_Health_Handler,
 		},
 		{
 			MethodName: "RemoveNode",

@@ -264,7 +264,10 @@ type GetResponse struct {
 	// servers are the addresses of all members, for a caller with a valid token.
 	Servers []string `protobuf:"bytes,4,rep,name=servers,proto3" json:"servers,omitempty"`
 	// drained asks the caller to use another node if it can reach one.
-	Drained       bool `protobuf:"varint,5,opt,name=drained,proto3" json:"drained,omitempty"`
+	// A node that has been cut off from the cluster for some seconds says so too.
+	Drained bool `protobuf:"varint,5,opt,name=drained,proto3" json:"drained,omitempty"`
+	// leaderless says that the node reaches no leader at this moment. Since release 0.7.
+	Leaderless    bool `protobuf:"varint,6,opt,name=leaderless,proto3" json:"leaderless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,6 +337,13 @@ func (x *GetResponse) GetDrained() bool {
 	return false
 }
 
+func (x *GetResponse) GetLeaderless() bool {
+	if x != nil {
+		return x.Leaderless
+	}
+	return false
+}
+
 var File_api_versionpb_version_proto protoreflect.FileDescriptor
 
 const file_api_versionpb_version_proto_rawDesc = "" +
@@ -355,14 +365,17 @@ const file_api_versionpb_version_proto_rawDesc = "" +
 	"\bprevious\x18\x04 \x01(\tR\bprevious\x12\x16\n" +
 	"\x06oldest\x18\x05 \x01(\tR\x06oldest\"\f\n" +
 	"\n" +
-	"GetRequest\"\xa8\x01\n" +
+	"GetRequest\"\xc8\x01\n" +
 	"\vGetResponse\x12-\n" +
 	"\x05build\x18\x01 \x01(\v2\x17.waypoint.version.BuildR\x05build\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\aservers\x18\x04 \x03(\tR\aservers\x12\x18\n" +
-	"\adrained\x18\x05 \x01(\bR\adrained2Z\n" +
+	"\adrained\x18\x05 \x01(\bR\adrained\x12\x1e\n" +
+	"\n" +
+	"leaderless\x18\x06 \x01(\bR\n" +
+	"leaderless2Z\n" +
 	"\aVersion\x12O\n" +
 	"\x03Get\x12\x1c.waypoint.version.GetRequest\x1a\x1d.waypoint.version.GetResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x01\x10\x01\x18\x01B\x1c\xf0\xe0\x18@Z\x16waypoint/api/versionpbb\x06proto3"
