@@ -37,11 +37,25 @@ const (
 	ProbeTimeout = 5 * time.Second
 )
 
+// How soon clients leave a server that runs, but cannot help them.
+const (
+	// HangTimeout is the longest time until a runner or a command gives up a server that answers nothing. It follows
+	// from the probes of package internal/liveness.
+	HangTimeout = 5 * ProbeInterval
+	// LeaderlessTimeout is how long a server may be without a leader before it asks its clients to move. It is several
+	// times as long as an election.
+	LeaderlessTimeout = 3 * time.Second
+)
+
 // Messages on the long-lived streams of entrypoints, runners and readers.
 const (
-	// EntrypointPing is the interval of an attached entrypoint's pings. It is
-	// the fastest timer of an idle entrypoint.
+	// EntrypointPing is the longest interval of an attached entrypoint's pings
+	// that servers expect. Entrypoints before release 0.7 use it.
 	EntrypointPing = 10 * time.Second
+	// EntrypointProbe is the interval at which an entrypoint sends its pings. It is
+	// the fastest timer of an idle entrypoint, which moves to another server if
+	// a ping has no answer when the next one is due.
+	EntrypointProbe = 4 * time.Second
 	// UsageInterval is the interval at which an entrypoint reports CPU and memory.
 	UsageInterval = 15 * time.Second
 	// RunnerPing is the interval of a runner's pings.
@@ -75,6 +89,8 @@ const (
 const (
 	// JobLease is how long a runner may work on a job without renewing its lease.
 	JobLease = 15 * time.Second
+	// JobRenewal is the longest time between two renewals of a lease.
+	JobRenewal = 5 * time.Second
 	// JobLeaseMargin is how much longer the leader waits before it assigns the job
 	// to another runner, and how much earlier the runner stops.
 	JobLeaseMargin = 2 * time.Second

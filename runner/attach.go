@@ -15,8 +15,7 @@ import (
 const (
 	outputChunk    = 31 << 10 // how many bytes of output one message has at most
 	welcomeTimeout = 10 * time.Second
-	renewDefault   = 5 * time.Second // the longest time between two renewals
-	maxRenewals    = 32              // how many unanswered renewals a stream remembers
+	maxRenewals    = 32 // how many unanswered renewals a stream remembers
 )
 
 type (
@@ -206,7 +205,7 @@ func (s *attachment) hasUnrenewed(renewed map[attemptKey]bool) bool {
 
 // renew renews all leases and returns the time until the next renewal.
 func (s *attachment) renew(renewed map[attemptKey]bool) (time.Duration, error) {
-	interval := renewDefault
+	interval := protocol.JobRenewal
 	request := &runnerpb.Renew{}
 	clear(renewed)
 	for _, a := range s.runner.currentAttempts() {
