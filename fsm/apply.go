@@ -32,6 +32,7 @@ const (
 	nodeVersion6 = 6 // came with release 0.4
 	nodeVersion7 = 7 // came with release 0.5
 	nodeVersion8 = 8 // came with release 0.6
+	nodeVersion9 = 9 // came with release 0.7
 )
 
 // active reports whether the cluster has activated a version of the node protocol. Until it has, some node may

@@ -236,6 +236,33 @@ func TestAJoinTokenIsUsedUpByOneKey(t *testing.T) {
 	m.refused(errs.Unauthenticated, m.as(node1, again))
 }
 
+func TestAJoinTokenWithSeveralUsesCountsNodes(t *testing.T) {
+	m := newShop(t)
+	token := &authpb.Token{Id: "shared", Kind: authpb.TokenKind_TOKEN_KIND_JOIN, SecretHash: []byte("hash"), JoinUses: 2}
+	m.ok(m.do(&commandpb.TokenCreate{Token: token}))
+	join := func(id, key string) *commandpb.Result {
+		command := joinOf(id, "name-"+id, key)
+		command.TokenId = "shared"
+		return m.as(node1, command)
+	}
+
+	m.ok(join("n2", "key-n2"), "n2", "serial-n2")
+	m.unchanged(join("n2", "key-n2"), "n2", "serial-n2")
+	m.refused(errs.Unauthenticated, join("n2", "another key"))
+	if usedAt := m.store.Read().Token("shared").GetJoinUsedAt(); usedAt != nil {
+		t.Errorf("the token is used up at %v, want one more use", usedAt)
+	}
+
+	m.ok(join("n3", "key-n3"), "n3", "serial-n3")
+	m.refused(errs.Unauthenticated, join("n4", "key-n4"))
+	m.unchanged(join("n2", "key-n2"), "n2", "serial-n2")
+
+	// Removing a node gives no use back.
+	m.ok(m.do(&commandpb.NodeRemove{Id: "n2"}))
+	m.refused(errs.Unauthenticated, join("n2", "key-n2"))
+	m.refused(errs.Unauthenticated, join("n4", "key-n4"))
+}
+
 func TestJoinTokensThatDoNotWork(t *testing.T) {
 	m := newMachine(t)
 	put := func(id string, expires time.Duration) {

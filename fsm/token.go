@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/subtle"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -88,6 +89,9 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 		row.PasskeyId = token.GetPasskeyId()
 		row.Invitation = token.GetInvitation()
 	}
+	if o.active(nodeVersion9) && token.GetJoinUses() > 1 {
+		row.JoinUses = token.GetJoinUses()
+	}
 	row.CreatedBy = cmp.Or(row.CreatedBy, creator)
 	state.Put(o.WriteTx, row)
 	return nil
@@ -136,6 +140,13 @@ func joinTokenUse(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
 	if len(c.GetCsrKeyHash()) == 0 || c.GetSerial() == "" {
 		return nil, errs.New(errs.Invalid, "a join needs the hash of the certificate request's key and a serial")
 	}
+	if slices.Contains(token.GetJoinNodeIds(), c.GetNode().GetId()) {
+		return joinAgainAsOneOfSeveral(o, c)
+	}
+	if token.GetJoinUsedAt() != nil && token.GetJoinUses() > 1 {
+		return nil, errs.New(errs.Unauthenticated,
+			"the join token has been used by %d other nodes: make another one", token.GetJoinUses())
+	}
 	if token.GetJoinUsedAt() != nil {
 		return joinAgain(o, token, c.GetCsrKeyHash())
 	}
@@ -148,11 +159,18 @@ func joinTokenUse(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
 	if err := addMember(o, node); err != nil {
 		return nil, err
 	}
+
 	row := proto.CloneOf(token)
-	row.JoinCsrKeyHash = c.GetCsrKeyHash()
-	row.JoinNodeId = node.GetId()
-	row.JoinSerial = c.GetSerial()
-	row.JoinUsedAt = o.now
+	if token.GetJoinUses() > 1 {
+		row.JoinNodeIds = append(row.JoinNodeIds, node.GetId())
+	} else {
+		row.JoinCsrKeyHash = c.GetCsrKeyHash()
+		row.JoinNodeId = node.GetId()
+		row.JoinSerial = c.GetSerial()
+	}
+	if len(row.GetJoinNodeIds()) >= int(row.GetJoinUses()) {
+		row.JoinUsedAt = o.now
+	}
 	state.Put(o.WriteTx, row)
 	return done(node.GetId(), c.GetSerial()), nil
 }
@@ -180,4 +198,16 @@ func joinAgain(o *op, token *authpb.Token, csrKeyHash []byte) (*commandpb.Result
 			"the node that used this join token has been removed: make another one")
 	}
 	return unchanged(token.GetJoinNodeId(), token.GetJoinSerial()), nil
+}
+
+// joinAgainAsOneOfSeveral is joinAgain for a token with several uses. The member's row has the key of that joiner.
+func joinAgainAsOneOfSeveral(o *op, c *commandpb.JoinTokenUse) (*commandpb.Result, error) {
+	member := o.Node(c.GetNode().GetId())
+	if member == nil {
+		return nil, errs.New(errs.Unauthenticated, "this node has been removed: join with an empty data directory")
+	}
+	if subtle.ConstantTimeCompare(member.GetKeyHash(), c.GetCsrKeyHash()) != 1 {
+		return nil, errs.New(errs.Unauthenticated, "node %s has joined with another key", member.GetId())
+	}
+	return unchanged(member.GetId(), c.GetSerial()), nil
 }

@@ -23,6 +23,9 @@ func NewWatchSet() *WatchSet {
 	return &WatchSet{set: map[<-chan struct{}]struct{}{}}
 }
 
+// Add makes Wait return when a channel is closed, for a caller that waits for more than the state.
+func (ws *WatchSet) Add(closed <-chan struct{}) { ws.add(closed) }
+
 // waitPart is how many channels one goroutine waits for. A select may have at most 65,536 cases.
 const waitPart = 1000
 
