@@ -82,7 +82,11 @@ func (a *accepted) Close() error {
 
 // Dial implements raft.StreamLayer.
 func (s *Stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return s.dial(string(addr), timeout)
+	conn, err := s.dial(string(addr), timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &patientConn{Conn: conn, patience: timeout}, nil
 }
 
 // Close implements net.Listener. It closes the accepted connections too.
