@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
@@ -13,6 +15,12 @@ import (
 
 // dirSnapshots is where the library keeps snapshots, in folders with their ids as names.
 const dirSnapshots = "snapshots"
+
+// Until a snapshot is complete, its folder has the suffix incomplete. The state is in its file fileState.
+const (
+	incomplete = ".tmp"
+	fileState  = "state.bin"
+)
 
 // verifiedSnapshots is a snapshot store that reads each new snapshot back from disk. Only then is the
 // oldest snapshot removed, and only then does Raft drop the log entries that the new snapshot contains.
@@ -24,6 +32,14 @@ type verifiedSnapshots struct {
 }
 
 func openSnapshots(dir string, verify func(io.Reader) error, logger hclog.Logger) (raft.SnapshotStore, error) {
+	// A crash leaves an incomplete snapshot, which the library would keep for ever.
+	leftovers, _ := fs.Glob(os.DirFS(dir), path.Join(dirSnapshots, "*"+incomplete)) // The pattern is valid.
+	for _, name := range leftovers {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return nil, fmt.Errorf("remove an incomplete snapshot: %w", err)
+		}
+	}
+
 	kept, err := raft.NewFileSnapshotStoreWithLogger(dir, retained, logger)
 	if err != nil || verify == nil {
 		return kept, err
@@ -47,7 +63,12 @@ func (s *verifiedSnapshots) Create(
 	if err != nil {
 		return nil, err
 	}
-	return &verifiedSink{SnapshotSink: sink, store: s}, nil
+	draft := filepath.Join(s.dir, sink.ID()+incomplete)
+	state, err := os.OpenFile(filepath.Join(draft, fileState), os.O_WRONLY, 0)
+	if err != nil {
+		return nil, errors.Join(err, sink.Cancel())
+	}
+	return &verifiedSink{SnapshotSink: sink, store: s, draft: draft, state: state}, nil
 }
 
 // readBack reads a snapshot from disk, and removes it if it cannot be restored.
@@ -66,6 +87,8 @@ func (s *verifiedSnapshots) readBack(id string) error {
 type verifiedSink struct {
 	raft.SnapshotSink
 	store *verifiedSnapshots
+	draft string   // its folder while it is incomplete
+	state *os.File // the library's file, opened a second time for discard
 	done  bool
 	err   error // result of the first Close
 }
@@ -76,10 +99,12 @@ func (s *verifiedSink) Close() error {
 		return s.err
 	}
 	s.done = true
-	s.err = s.SnapshotSink.Close()
-	if s.err == nil {
-		s.err = s.store.readBack(s.ID())
+	if err := s.SnapshotSink.Close(); err != nil {
+		s.err = errors.Join(err, s.discard())
+		return s.err
 	}
+
+	s.err = errors.Join(s.state.Close(), s.store.readBack(s.ID()))
 	if s.err == nil {
 		s.err = s.store.ReapSnapshots()
 	}
@@ -88,6 +113,19 @@ func (s *verifiedSink) Close() error {
 
 // Cancel implements raft.SnapshotSink.
 func (s *verifiedSink) Cancel() error {
+	if s.done {
+		return nil
+	}
 	s.done = true
-	return s.SnapshotSink.Cancel()
+	return errors.Join(s.SnapshotSink.Cancel(), s.discard())
+}
+
+// discard frees the room of a snapshot that has failed. After a failed write, as on a full disk, the library may leave
+// the folder, and keeps the file open. Removing that file would free nothing, so discard empties it.
+func (s *verifiedSink) discard() error {
+	complete := filepath.Join(s.store.dir, s.ID())
+	if _, err := os.Stat(complete); err == nil { // Only a later step has failed, and older snapshots may be gone.
+		return s.state.Close()
+	}
+	return errors.Join(s.state.Truncate(0), s.state.Close(), os.RemoveAll(s.draft))
 }

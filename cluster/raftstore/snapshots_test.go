@@ -3,6 +3,8 @@ package raftstore
 import (
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -54,5 +56,16 @@ func TestUnreadableSnapshotsReplaceNone(t *testing.T) {
 	took(t, s, 40)
 	if got := indexes(t, s); !slices.Equal(got, []uint64{40, 20}) {
 		t.Errorf("after a readable one the snapshots are of %d", got)
+	}
+}
+
+func TestAnIncompleteSnapshotIsRemovedAtTheNextStart(t *testing.T) {
+	dir := t.TempDir()
+	draft := filepath.Join(dir, dirSnapshots, "2-10-1700000000000"+incomplete)
+	must.NoError(t, os.MkdirAll(draft, 0o700))
+	_, err := openSnapshots(dir, readable, hclog.NewNullLogger())
+	must.NoError(t, err)
+	if _, err := os.Stat(draft); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("looking for the incomplete snapshot gives %v, want that it does not exist", err)
 	}
 }
