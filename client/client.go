@@ -46,8 +46,10 @@ type Config struct {
 	// that the load stays even. Runners and entrypoints set it.
 	Spread bool
 	// Probe makes the client leave a frozen node within 5 s instead of 16 s, at the cost of a call
-	// every 2 s while the node is quiet. Runners set it, because jobs wait for them.
+	// every 2 s while the node is quiet. Runners and commands set it, because somebody waits for them.
 	Probe bool
+	// Stay keeps the client with Addrs, even if they are drained or have no leader.
+	Stay bool
 	// Bulk lets each stream receive megabytes ahead of its reader, so that downloads fill a link with a long delay.
 	Bulk bool
 	// Logger logs when the client changes nodes. Default: no log.
@@ -86,6 +88,7 @@ type tuning struct {
 	connect time.Duration // limit for connecting to one address, including the first call
 	stagger time.Duration // pause until the next address is dialed beside a slow one
 	try     time.Duration // limit for the first try of a unary call; it doubles with each try
+	slow    time.Duration // a try without an answer after so long makes the client look whether its node can help
 	unary   time.Duration // limit for a unary call whose context has no deadline
 	longest time.Duration // limit for a unary call whose context has a deadline; half of dedupeWindow
 	refresh time.Duration // average pause between two requests for the list of servers
@@ -96,6 +99,7 @@ func defaultTuning() tuning {
 		connect: 2 * time.Second,
 		stagger: 250 * time.Millisecond,
 		try:     4 * time.Second,
+		slow:    150 * time.Millisecond,
 		unary:   15 * time.Second,
 		longest: 5 * time.Minute,
 		refresh: time.Minute,

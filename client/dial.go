@@ -65,7 +65,7 @@ func (c *Client) setCurrent(n *nodeConn) error {
 	c.current = n
 	c.open[n] = struct{}{}
 	c.background(func() { c.watch(n) })
-	if c.cfg.Token != "" {
+	if c.cfg.Token != "" && !c.cfg.Stay {
 		c.background(func() { c.refreshServers(n) })
 	}
 	c.cfg.Logger.Debug("connected", "server", n.addr)
@@ -149,7 +149,7 @@ type dialResult struct {
 }
 
 // errDrained is why a connection to a drained node is not used.
-var errDrained = errors.New("the node is drained")
+var errDrained = errors.New("the node is drained or cut off")
 
 // dialFirst returns the first connection that works. It uses a drained node only
 // if no other node can be reached.
@@ -157,7 +157,7 @@ func (c *Client) dialFirst(ctx context.Context) (*nodeConn, error) {
 	if c.cfg.Discover != nil {
 		c.endpoints.add(c.cfg.Discover())
 	}
-	n, err := c.dialEach(ctx, false)
+	n, err := c.dialEach(ctx, c.cfg.Stay)
 	if errors.Is(err, errDrained) {
 		return c.dialEach(ctx, true)
 	}

@@ -31,11 +31,13 @@ type node struct {
 	addr   string
 	server *grpc.Server
 
-	mu      sync.Mutex
-	seen    []metadata.MD // of each CreateJoinToken
-	servers []string      // the members, as Version.Get returns them
-	drained bool
-	gets    int // calls of Version.Get
+	mu         sync.Mutex
+	seen       []metadata.MD // of each CreateJoinToken
+	servers    []string      // the members, as Version.Get returns them
+	hangs      bool          // in Version.Get
+	leaderless bool
+	drained    bool
+	gets       int // calls of Version.Get
 	// answer is what CreateJoinToken does; nil: it succeeds.
 	answer func(ctx context.Context, requestID string) error
 	// stream is what Logs.Stream does.
@@ -97,11 +99,17 @@ func (n *node) streamed(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo,
 	return errs.ToStatus(next(srv, ss))
 }
 
-func (n *node) Get(context.Context, *versionpb.GetRequest) (*versionpb.GetResponse, error) {
+func (n *node) Get(ctx context.Context, _ *versionpb.GetRequest) (*versionpb.GetResponse, error) {
+	var hangs bool
+	n.set(func() { hangs = n.hangs })
+	if hangs {
+		<-ctx.Done()
+	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.gets++
-	return &versionpb.GetResponse{Servers: n.servers, Drained: n.drained}, nil
+	return &versionpb.GetResponse{Servers: n.servers, Drained: n.drained, Leaderless: n.leaderless}, nil
 }
 
 func (n *node) CreateJoinToken(ctx context.Context, _ *clusterpb.CreateJoinTokenRequest) (*clusterpb.CreateJoinTokenResponse, error) {

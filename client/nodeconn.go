@@ -44,6 +44,8 @@ type nodeConn struct {
 	servers []string      // the cluster's servers according to the node's first answer; nil if it named none
 	retired chan struct{} // closed by retire
 
+	wasLeaderless bool // according to the node's first answer
+
 	mu   sync.Mutex
 	uses int
 }
@@ -128,6 +130,8 @@ func (c *Client) connect(ctx context.Context, addr string, useDrained bool) (*no
 		monitor: &transport.monitor,
 		servers: first.GetServers(),
 		retired: make(chan struct{}),
+
+		wasLeaderless: first.GetLeaderless(),
 	}, nil
 }
 

@@ -107,12 +107,14 @@ func (u *unary) try(ctx context.Context) (err error, retry bool) {
 	try, cancel := context.WithTimeout(ctx, u.waits+tryLimit)
 	defer cancel()
 	u.tries++
+	stopWatching := u.watchWhileSlow(try, cancel, node)
 
 	var header, trailer metadata.MD
 	opts := append([]grpc.CallOption{grpc.Header(&header), grpc.Trailer(&trailer)}, u.opts...)
 	sent := time.Now()
 	err = node.cc.Invoke(u.c.outgoing(try, u.id), u.method, u.args, u.reply, opts...)
 	received := time.Now()
+	stopWatching()
 	u.c.observed.learn(header, sent, received)
 	u.c.observed.learn(trailer, sent, received)
 	if err == nil {
@@ -191,6 +193,10 @@ func (u *unary) timeoutError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return errs.New(errs.Canceled, "the call was canceled: %w", err)
+	case u.unanswered != "" && u.refusal != nil && !readOnly(u.method):
+		return errs.New(errs.OutcomeUnknown,
+			"%s; an earlier try had no answer from %s, so the change may still apply: check before retrying",
+			u.refusal, u.unanswered)
 	case u.unanswered != "" && !readOnly(u.method):
 		return errs.New(errs.OutcomeUnknown,
 			"no answer from %s; the change may still apply: check before retrying (%s)",

@@ -60,6 +60,9 @@ type Client[Up, Down any] struct {
 	Stable time.Duration
 	// Overlap keeps the old stream during a move, until another node has welcomed the new one.
 	Overlap bool
+	// MoveIfSilent moves to another node if a ping has had no answer when the next one is due. It needs Overlap, so that
+	// a node which is merely slow loses nothing.
+	MoveIfSilent bool
 	// Permanent reports whether an error ends Run. If Permanent is nil, no error does.
 	Permanent func(error) bool
 	// OnError gets the errors that are not permanent. It gets each cause only once, until a node sends a welcome.

@@ -58,3 +58,36 @@ func TestSilentNodeIsGivenUp(t *testing.T) {
 		}
 	})
 }
+
+// movable notes that the client wants another node.
+type movable struct {
+	idle
+	avoided chan time.Time
+}
+
+func (movable) Prefer([]string) {}
+func (m movable) Avoid(string)  { m.avoided <- time.Now() }
+
+func TestANodeThatAnswersNoPingIsLeftAtTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := movable{avoided: make(chan time.Time, 10)}
+		var generation uint64
+		c := &Client[string, string]{
+			Cluster: cluster, PingInterval: 4 * time.Second, WelcomeTimeout: time.Second, Overlap: true, MoveIfSilent: true,
+			Open: func(ctx context.Context, _ ...grpc.CallOption) (grpc.BidiStreamingClient[string, string], error) {
+				return &silentNode{ctx: ctx}, nil
+			},
+			NewHandler: func(*Stream[string, string]) Handler[string, string] { return idle{} },
+			OnError:    func(err error) { t.Errorf("the client reports %v, want a move without a gap", err) },
+			OnAttach:   func(s *Stream[string, string], _ bool) { generation = s.Generation },
+		}
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_ = c.Run(ctx) // It ends with the context.
+
+		if len(cluster.avoided) != 1 || (<-cluster.avoided).Sub(began) != 8*time.Second || generation != 2 {
+			t.Errorf("the client is in generation %d, want one move after 8s", generation)
+		}
+	})
+}

@@ -127,15 +127,26 @@ func (s *Stream[Up, Down]) receive(context.Context) error {
 func (s *Stream[Up, Down]) keepAlive(ctx context.Context) error {
 	ticker := time.NewTicker(s.client.PingInterval)
 	defer ticker.Stop()
+	var pinged time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
 		}
-		if idle := time.Since(*s.lastSeen.Load()); idle > protocol.NodeIdleTimeout {
+
+		lastSeen := *s.lastSeen.Load()
+		if idle := time.Since(lastSeen); idle > protocol.NodeIdleTimeout {
 			return errs.New(errs.Unavailable, "no message from %s for %s", s.Node, idle.Round(time.Second))
 		}
+		// The kernel of a node that hangs keeps the connection open. After a pause of this process, two ticks may
+		// come at once.
+		isOverdue := lastSeen.Before(pinged) && time.Since(pinged) > s.client.PingInterval/2
+		if s.client.MoveIfSilent && isOverdue {
+			s.Move(nil)
+		}
+
+		pinged = time.Now()
 		if err := s.Send(s.client.Ping); err != nil {
 			return err
 		}

@@ -38,7 +38,8 @@ func (u *Uplink) newAttachClient(logger hclog.Logger) *attachClient {
 		Overlap:        true,
 		OnGoodbye:      sync.OnceFunc(func() { close(u.goodbyeTaken) }),
 		Ping:           &entrypointpb.Up{Kind: &entrypointpb.Up_Ping{Ping: true}},
-		PingInterval:   protocol.EntrypointPing,
+		PingInterval:   protocol.EntrypointProbe,
+		MoveIfSilent:   true,
 		NewHandler: func(s *attachStream) attach.Handler[entrypointpb.Up, entrypointpb.Down] {
 			return &attachment{uplink: u, stream: s}
 		},

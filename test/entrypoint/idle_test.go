@@ -19,10 +19,10 @@ const (
 	idleFor = 20 * time.Second
 	settled = 3 * time.Second        // after which an attached entrypoint is idle
 	burst   = 300 * time.Millisecond // calls with shorter pauses belong to one wakeup
-	// In that time: a ping each 10 s, a keepalive check each 10 s, a call of Version.Get
+	// In that time: a ping each 4 s, a keepalive check each 10 s, a call of Version.Get
 	// each minute or so, the runtime's own timer each 2 minutes, and a reading of CPU and
-	// memory each 15 s: 2 + 2 + 1 + 1 + 2.
-	maxWakeups = 8
+	// memory each 15 s: 5 + 2 + 1 + 1 + 2.
+	maxWakeups = 11
 )
 
 // tracedCall is a line of strace: time, what was called, and how it ended.
@@ -31,7 +31,7 @@ var tracedCall = regexp.MustCompile(`^(\d+) +(\d\d:\d\d:\d\d\.\d+) (.*)$`)
 // usageFile matches a call on a file in which the kernel reports CPU and memory.
 var usageFile = regexp.MustCompile(`[<"]/+(proc(/\w+/stat)?[>"]|sys/fs/cgroup/)`)
 
-// An idle attached entrypoint has no timer below 10 s, accesses no file but those with its
+// An idle attached entrypoint has no timer below 4 s, accesses no file but those with its
 // CPU and memory, and listens on no port.
 func TestIdle(t *testing.T) {
 	t.Parallel()
@@ -59,7 +59,7 @@ func TestIdle(t *testing.T) {
 	wakeups := checkTrace(t, string(text))
 	t.Logf("%d wakeups in %s: %s", len(wakeups), idleFor, strings.Join(wakeups, ", "))
 	if len(wakeups) > maxWakeups {
-		t.Errorf("%d wakeups in %s, at most %d belong to timers of 10 s and more", len(wakeups), idleFor, maxWakeups)
+		t.Errorf("%d wakeups in %s, at most %d belong to timers of 4 s and more", len(wakeups), idleFor, maxWakeups)
 	}
 	p.signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 {

@@ -37,6 +37,7 @@ func libraries() []library {
 		{"github.com/letsencrypt/pebble/v2", "an ACME server, in tests"},
 		{"github.com/anishathalye/porcupine", "checks histories for linearizability"},
 		{"github.com/prometheus/client_golang", "metrics, and the format in which Prometheus reads them"},
+		{"github.com/prometheus/common", "writes those metrics as text, for bug reports"},
 		{"github.com/prometheus/client_model", "the values of those metrics, for the history of requests"},
 		{"google.golang.org/protobuf", "everything that is sent or stored"},
 		{"github.com/pires/go-proxyproto", "what load balancers say about clients"},
@@ -168,7 +169,7 @@ func entrypointLibraries() []string {
 	return []string{
 		"amount", "backoff", "clock", "environ", "handoff", "ids", "liveness", "logonce", "logs", "loopback", "pid1",
 		"serverlist", "procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window", "filetree",
-		"sendstream", "census",
+		"sendstream", "census", "pace",
 	}
 }
 
