@@ -12,6 +12,7 @@ import (
 	_ "waypoint/api/catalogpb"
 	_ "waypoint/api/clusterpb"
 	_ "waypoint/api/configpb"
+	_ "waypoint/api/debugpb"
 	_ "waypoint/api/deploymentpb"
 	_ "waypoint/api/entrypointpb"
 	_ "waypoint/api/execpb"
