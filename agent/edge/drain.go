@@ -85,7 +85,7 @@ func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uin
 	if req.GetStopping() {
 		e.markStopping(req.GetInstanceId())
 	}
-	if err := e.cfg.Store.WaitIndex(ctx, req.GetEpoch(), req.GetIndex()); err != nil {
+	if err := e.awaitState(ctx, req); err != nil {
 		return 0, errs.New(errs.Unavailable, "drain: this node has not caught up with the state: %w", err)
 	}
 	if req.GetHeld() != nil {
@@ -105,6 +105,21 @@ func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uin
 		case <-woken:
 		case <-ctx.Done():
 			return left, nil
+		}
+	}
+}
+
+// awaitState waits until this node has the state in which req was made. A node that is cut off gives up, because each
+// restart of an instance would wait for it in vain.
+func (e *Edge) awaitState(ctx context.Context, req *nodepb.DrainRequest) error {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		err := e.cfg.Store.WaitIndex(attempt, req.GetEpoch(), req.GetIndex())
+		cancel()
+
+		isCutOff := e.cfg.IsCutOff != nil && e.cfg.IsCutOff()
+		if err == nil || ctx.Err() != nil || isCutOff {
+			return err
 		}
 	}
 }

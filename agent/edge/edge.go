@@ -45,6 +45,8 @@ type Config struct {
 	Store *state.Store
 	// CaughtUp is closed once Store has been current. Requests wait until then, unless CaughtUp is nil.
 	CaughtUp <-chan struct{}
+	// IsCutOff reports whether the node has lost the cluster, so that Store may stay behind. It may be nil.
+	IsCutOff func() bool
 	// Connect connects to a port of an instance. Port 0 is the app's main port.
 	Connect func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error)
 	// Confirm returns 0 when all that was written to a volume with copies before the call is safe from a takeover.

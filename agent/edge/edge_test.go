@@ -15,7 +15,9 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/nodepb"
+	"waypoint/errs"
 	"waypoint/internal/wait"
+	"waypoint/protocol"
 	"waypoint/test/must"
 )
 
@@ -227,6 +229,18 @@ func TestDrainWaitsForRequests(t *testing.T) {
 	requests.Wait()
 	if left, err := c.edge.DrainRequests(t.Context(), &nodepb.DrainRequest{InstanceId: "none", Epoch: epoch, Index: index}); left != 0 || err != nil {
 		t.Errorf("%d requests are left: %v", left, err)
+	}
+}
+
+func TestANodeThatIsCutOffDoesNotHoldUpADrain(t *testing.T) {
+	c := newCluster(t, func(cfg *Config) { cfg.IsCutOff = func() bool { return true } })
+	epoch, index := c.Store.Index()
+	ctx, cancel := context.WithTimeout(t.Context(), protocol.DrainTimeout/2)
+	defer cancel()
+
+	_, err := c.edge.DrainRequests(ctx, &nodepb.DrainRequest{InstanceId: "i1", Epoch: epoch, Index: index + 1})
+	if !errs.Is(err, errs.Unavailable) || ctx.Err() != nil {
+		t.Errorf("got %v with the context at %v, want an early refusal", err, ctx.Err())
 	}
 }
 
