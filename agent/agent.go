@@ -27,6 +27,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/fsm/state"
+	"waypoint/internal/backoff"
 	"waypoint/internal/handoff"
 	"waypoint/internal/link"
 	"waypoint/internal/logfile"
@@ -102,8 +103,12 @@ type Info struct {
 	UserToken     string // the first user's token; set only in the process that has bootstrapped the cluster
 }
 
-// joinTimeout bounds bootstrapping, restoring or joining a cluster.
-const joinTimeout = time.Minute
+const (
+	// joinTimeout bounds bootstrapping or restoring a cluster, and one attempt to join one.
+	joinTimeout = time.Minute
+	// maxJoinPause is the longest time between two such attempts.
+	maxJoinPause = 10 * time.Second
+)
 
 // New opens the node whose data is in cfg.DataDir. If cfg says so, it first bootstraps, restores or
 // joins a cluster. The context bounds only New. Nothing is served before Run.
@@ -173,6 +178,10 @@ func (a *Agent) initialize(ctx context.Context, cfg Config, settings cluster.Con
 			return err
 		}
 	}
+	if cfg.JoinToken != "" {
+		return a.join(ctx, cfg, settings)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	switch {
@@ -190,12 +199,27 @@ func (a *Agent) initialize(ctx context.Context, cfg Config, settings cluster.Con
 		if err := cluster.Restore(ctx, settings, cfg.Restore, cfg.Keyring); err != nil {
 			return err
 		}
-	case cfg.JoinToken != "":
-		if err := cluster.Join(ctx, settings, cfg.JoinToken); err != nil {
+	}
+	return nil
+}
+
+// join waits until the cluster answers, because its servers may start in any order. A refusal ends the wait.
+func (a *Agent) join(ctx context.Context, cfg Config, settings cluster.Config) error {
+	began, pause := time.Now(), backoff.New(time.Second, maxJoinPause)
+	for {
+		attempt, cancel := context.WithTimeout(ctx, joinTimeout)
+		err := cluster.Join(attempt, settings, cfg.JoinToken)
+		cancel()
+
+		isOutOfTime := cfg.JoinTimeout > 0 && time.Since(began) >= cfg.JoinTimeout
+		if !errs.Is(err, errs.Unavailable) || isOutOfTime {
+			return err
+		}
+		a.logger.Info("waiting until the cluster answers; -join-timeout limits that")
+		if pause.Wait(ctx) != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // Ready is closed when the node serves and has caught up.

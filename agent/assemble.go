@@ -137,11 +137,13 @@ func (a *Agent) newSessions(store *state.Store) {
 	keyring := c.Secrets.Keyring
 	a.node = attach.Node{
 		ID:           c.Self.GetId(),
+		Addr:         c.Self.GetAddr(),
 		BootID:       c.Self.GetBootId(),
 		Store:        store,
 		Applier:      c.Consensus,
 		Servers:      c.Membership.Roster.Servers,
 		OtherServers: a.otherServers,
+		CutOff:       c.Membership.Health.CutOff,
 		Now:          c.Consensus.Clock.Now,
 		Logger:       a.logger.Named("session"),
 	}
@@ -243,7 +245,7 @@ func (a *Agent) services(cfg Config, store *state.Store) []service {
 	return slices.Concat(
 		a.stateServices(replicated, store),
 		a.forwardingServices(replicated, store),
-		a.clusterServices(replicated, store, cfg.DataDir),
+		a.clusterServices(replicated, store, cfg),
 	)
 }
 
@@ -271,7 +273,13 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 	a.patchMachines(store, machines)
 	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
-		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),
+		rpcversion.New(rpcversion.Config{
+			State:         replicated,
+			NodeID:        a.cluster.Self.GetId(),
+			Servers:       servers,
+			ReachesLeader: a.cluster.Consensus.ReachesLeader,
+			IsCutOff:      a.cluster.Membership.Health.IsCutOff,
+		}),
 		rpcauth.New(rpcauth.Config{State: replicated, URLs: a.uiURLs}),
 		a.newSSO(replicated),
 		a.newPasskeys(replicated),
@@ -396,7 +404,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 
 // clusterServices returns the service for operators of the cluster, and the service that nodes offer each other.
 // It also registers the task of the leader that needs the first.
-func (a *Agent) clusterServices(replicated *call.State, store *state.Store, dataDir string) []service {
+func (a *Agent) clusterServices(replicated *call.State, store *state.Store, cfg Config) []service {
 	c := a.cluster
 	local := rpcnode.Local{
 		Store:     store,
@@ -410,7 +418,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 		UnusedFor: a.activity.UnusedFor,
 		Look:      a.runners.Look,
 		Logs:      a.appLogs.Status,
-		Vitals:    func() *nodepb.Vitals { return a.vitals(dataDir) },
+		Vitals:    func() *nodepb.Vitals { return a.vitals(cfg.DataDir) },
 	}
 	servers := rpccluster.New(rpccluster.Config{
 		State:      replicated,
@@ -432,6 +440,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 	a.lookAfterMachines(store, servers)
 	return []service{
 		servers,
+		a.newDebugService(servers, local, cfg.RecentLog),
 		rpcnode.New(rpcnode.Config{
 			Consensus:       c.Consensus,
 			Clock:           c.Consensus.Clock,
@@ -446,6 +455,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 			Requests:        a.edge,
 			Outputs:         a.runners,
 			Local:           local,
+			Health:          c.Membership.Health.AsLeader,
 			GossipKey:       c.Membership.GossipKeys.Current,
 			RootKeys:        c.RootKeys.Answer,
 			ProbeURL:        probe.URL,

@@ -20,6 +20,7 @@ import (
 	"waypoint/cluster"
 	"waypoint/errs"
 	"waypoint/fsm"
+	"waypoint/internal/headtail"
 	"waypoint/internal/logs/history"
 	"waypoint/rpc/serve"
 )
@@ -69,6 +70,11 @@ type Config struct {
 	JoinToken string // join the cluster that has issued this token
 	Restore   string // restore a cluster of which no node is left from this snapshot archive
 	Keyring   string // the file with the root keyring that opens the secrets in Restore
+	// JoinTimeout is the time after which a node makes no further attempt to join. Zero means never.
+	JoinTimeout time.Duration
+
+	// RecentLog has a copy of the node's log, for bug reports. It may be nil.
+	RecentLog *headtail.Buffer
 
 	// Fatal is called with an error after which this process must not go on. Run returns the error
 	// too, if Run can still return. Fatal must not block.

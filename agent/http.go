@@ -31,6 +31,7 @@ func (c HTTPConfig) files() web.Files { return web.Files{Cert: c.Cert, Key: c.Ke
 
 // httpPort is the node's HTTPS port.
 type httpPort struct {
+	metrics *metrics.Metrics
 	nodePort
 	server  *web.Server
 	handler http.Handler
@@ -86,6 +87,8 @@ func (a *Agent) httpHandler(cfg HTTPConfig, store *state.Store) (http.Handler, e
 	if err != nil {
 		return nil, err
 	}
+	a.http.metrics = handler
+
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /healthz", health.Live)
 	routes.Handle("GET /readyz", health.Ready(readiness{a}))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -32,7 +31,6 @@ func (a *Agent) newNotifier(store *state.Store) notify.Notifier {
 		Vitals:  a.allVitals.Latest,
 		URL:     a.edge.ShownURL,
 		WebURL:  func() string { return a.webURL(store.Read()) },
-		Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
 		Logger:  a.logger.Named("notify"),
 	}
 }

@@ -91,6 +91,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
+		IsCutOff: a.cluster.Membership.Health.IsCutOff,
 	}), nil
 }
 

@@ -91,6 +91,9 @@ func (c *Cluster) open(ctx context.Context) error {
 	if err := c.checkRunningReleases(ctx, saved.Peers); err != nil {
 		return err
 	}
+	if err := c.checkNotRunning(ctx, saved); err != nil {
+		return err
+	}
 	changes := make(membership.Changes, 1)
 	if err := c.openNetwork(m.GossipKey, changes); err != nil {
 		return err

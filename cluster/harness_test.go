@@ -220,7 +220,7 @@ func (m *member) joinToken(lifetime time.Duration) string {
 
 func (m *member) joinTokenOf(requestID string, secret token.Secret, lifetime time.Duration) string {
 	m.t.Helper()
-	resp, err := m.Membership.Admission.CreateJoinToken(m.t.Context(), requestID, m.userToken(), lifetime, secret.Hash())
+	resp, err := m.Membership.Admission.CreateJoinToken(m.t.Context(), requestID, m.userToken(), lifetime, 1, secret.Hash())
 	must.NoError(m.t, err)
 	return resp.GetText() + base64.RawURLEncoding.EncodeToString(secret[:])
 }
@@ -355,6 +355,7 @@ func (s nodeService) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*
 		}
 	}
 	resp := s.c.Consensus.Clock.Compare(req)
+	resp.CallerAddr = s.c.cfg.Store.Read().Node(s.caller(ctx)).GetAddr()
 	if req.GetGossipKey() {
 		resp.GossipKey = s.c.Membership.GossipKeys.Current()
 	}

@@ -62,10 +62,7 @@ func (c *Cluster) checkPeerRelease(release string) error {
 func (c *Cluster) runningRelease(ctx context.Context, other datadir.Peer) string {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	creds := credentials.NewTLS(c.Identity.Client(other.ID, pki.ALPNGRPC))
-	dial := func(context.Context, string) (net.Conn, error) { return c.cfg.dial(other.Addr, answerLimit) }
-	conn, err := grpc.NewClient("passthrough:///"+other.Addr,
-		grpc.WithNoProxy(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial))
+	conn, err := c.dialBeforeStart(other.ID, other.Addr)
 	if err != nil {
 		return ""
 	}
@@ -75,4 +72,12 @@ func (c *Cluster) runningRelease(ctx context.Context, other datadir.Peer) string
 		return ""
 	}
 	return reply.GetBuild().GetRelease()
+}
+
+// dialBeforeStart returns a connection to the node with an ID at one address, for the checks that come before package peers.
+func (c *Cluster) dialBeforeStart(nodeID, addr string) (*grpc.ClientConn, error) {
+	creds := credentials.NewTLS(c.Identity.Client(nodeID, pki.ALPNGRPC))
+	dial := func(context.Context, string) (net.Conn, error) { return c.cfg.dial(addr, answerLimit) }
+	return grpc.NewClient("passthrough:///"+addr,
+		grpc.WithNoProxy(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial))
 }

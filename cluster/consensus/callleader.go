@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"waypoint/api/nodepb"
-	"waypoint/cluster/gossip"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 )
@@ -56,7 +55,7 @@ func (c *Consensus) CallLeader(ctx context.Context, limit time.Duration, fn func
 		if errors.Is(err, errShutdown) {
 			return cmp.Or(unknown, err)
 		}
-		if waitForLeader(limited, pause, changed) == nil {
+		if !c.isLastChanceToRefuse(ctx) && waitForLeader(limited, pause, changed) == nil {
 			continue
 		}
 		if unknown != nil {
@@ -70,6 +69,13 @@ func (c *Consensus) CallLeader(ctx context.Context, limit time.Duration, fn func
 		}
 		return refused
 	}
+}
+
+// isLastChanceToRefuse reports whether a node that has long had no leader must answer now. A client that got no answer
+// before its deadline would not learn why, nor that nothing has changed.
+func (c *Consensus) isLastChanceToRefuse(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < time.Second && c.leader.isLongGone()
 }
 
 // waitForLeader pauses between two attempts; a new leader ends the pause.
@@ -99,7 +105,7 @@ func (c *Consensus) noLeader() error {
 			continue
 		}
 		voters++
-		if id := string(s.ID); id == c.Replica.id || c.gossip.State(id) == gossip.Alive {
+		if id := string(s.ID); id == c.Replica.id || c.leader.peers.Connected(id) {
 			up++
 		}
 	}

@@ -27,7 +27,7 @@ type Peers interface {
 }
 
 // Gossip reports which nodes are up. It only helps to choose the node that leadership
-// is transferred to, and to explain errors: no decision about the log depends on it.
+// is transferred to: no decision about the log depends on it.
 type Gossip interface {
 	State(nodeID string) gossip.State
 }
@@ -92,7 +92,6 @@ type Consensus struct {
 	proposer   *proposer
 	forwarder  *forwarder
 	reads      *reads
-	gossip     Gossip
 }
 
 // Open opens Raft's files and starts Raft. A Consensus that does not run must be
@@ -102,7 +101,7 @@ func Open(cfg Config) (*Consensus, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Consensus{Replica: replica, gossip: cfg.Gossip}
+	c := &Consensus{Replica: replica}
 	c.leader = newLeaderWatch(replica, cfg.Peers)
 	c.leadership = newLeadership(replica, &cfg)
 	c.Clock = newClock(replica, c.leadership, &cfg)
@@ -139,6 +138,18 @@ func (c *Consensus) Waiting() int {
 
 // LeaderID returns the id of the leader, or "" if this node knows of none.
 func (c *Consensus) LeaderID() string { return c.Replica.leaderID() }
+
+// LeaderChanged returns a channel that is closed when LeaderID changes next.
+func (c *Consensus) LeaderChanged() <-chan struct{} {
+	_, _, changed := c.leader.current()
+	return changed
+}
+
+// ReachesLeader reports whether this node leads, or knows of a leader that takes its calls.
+func (c *Consensus) ReachesLeader() bool {
+	id := c.LeaderID()
+	return id != "" && (id == c.Replica.id || c.leader.peers.Connected(id))
+}
 
 // Leading returns this node's term as leader. It returns nil if the node does not lead, or has not applied everything
 // from earlier terms yet.

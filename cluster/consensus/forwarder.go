@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/commandpb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
@@ -18,6 +20,8 @@ const (
 	messagesInflight = 2
 	// messageLimit bounds the wait for a leader that still leads but does not answer.
 	messageLimit = 10 * time.Second
+	// slowestLink is the rate in bytes per second at which a large message still arrives in time.
+	slowestLink = 64 << 10
 )
 
 // forwarder sends a follower's commands to the leader. Commands that wait at the same
@@ -57,12 +61,15 @@ func (f *forwarder) run(ctx context.Context) error {
 
 // send sends one batch to the leader and delivers the results.
 func (f *forwarder) send(ctx context.Context, batch []*proposal) {
-	ctx, cancel := context.WithTimeout(ctx, messageLimit)
-	defer cancel()
 	req := &nodepb.ApplyRequest{}
 	for _, p := range batch {
 		req.Commands = append(req.Commands, p.cmd)
 	}
+
+	transmission := time.Duration(proto.Size(req)/slowestLink) * time.Second
+	ctx, cancel := context.WithTimeout(ctx, messageLimit+transmission)
+	defer cancel()
+
 	f.leader.replica.Stats.Forwarded.Add(uint64(len(batch)))
 	var results []*commandpb.Result
 	err := f.leader.call(ctx, func(ctx context.Context, leader nodepb.NodeServiceClient) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -23,10 +24,11 @@ type leaderWatch struct {
 	ctx     context.Context // ends when that node stops leading
 	cancel  context.CancelCauseFunc
 	changed chan struct{} // closed at the next change
+	since   time.Time     // of the last change
 }
 
 func newLeaderWatch(r *Replica, peers Peers) *leaderWatch {
-	return &leaderWatch{replica: r, peers: peers, changed: make(chan struct{})}
+	return &leaderWatch{replica: r, peers: peers, changed: make(chan struct{}), since: time.Now()}
 }
 
 // current returns the leader, a context that ends when it stops leading, and a
@@ -35,6 +37,13 @@ func (w *leaderWatch) current() (id string, leads context.Context, changed <-cha
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.id, w.ctx, w.changed
+}
+
+// isLongGone reports whether this node has been without a leader for longer than an election takes.
+func (w *leaderWatch) isLongGone() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.id == "" && time.Since(w.since) >= w.replica.SilenceLimit()
 }
 
 // call calls fn with a client of the leader, if that is another node. The context
@@ -89,6 +98,7 @@ func (w *leaderWatch) set(ctx context.Context, id string) {
 		w.replica.Stats.LeaderChanges.Add(1)
 	}
 	w.id = id
+	w.since = time.Now()
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	close(w.changed)
 	w.changed = make(chan struct{})

@@ -14,6 +14,7 @@ import (
 	"waypoint/cluster/raftnet"
 	"waypoint/cluster/raftstore"
 	"waypoint/fsm/state"
+	"waypoint/protocol"
 )
 
 const (
@@ -146,6 +147,10 @@ func (r *Replica) Servers() []raft.Server {
 // ContactWindow is how recent an answer of a peer must be for it to count as
 // reachable.
 func (r *Replica) ContactWindow() time.Duration { return 4 * r.Heartbeat }
+
+// SilenceLimit is for how long a leader or a peer must be missing before that counts as a failure, and not as an
+// election or a busy moment.
+func (r *Replica) SilenceLimit() time.Duration { return max(protocol.LeaderlessTimeout, 5*r.Heartbeat) }
 
 // InContact reports whether a peer has answered this leader recently.
 func (r *Replica) InContact(id string, now time.Time) bool {

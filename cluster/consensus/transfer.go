@@ -83,8 +83,7 @@ func (l *leadership) candidates(voters []string) (out []raft.ServerID) {
 	for _, id := range voters {
 		// The library would wait for a node that does not answer, and refuse to transfer
 		// to any other node meanwhile.
-		state := l.gossip.State(id)
-		if l.replica.InContact(id, time.Now()) && (state == gossip.Alive || state == gossip.Unknown) {
+		if l.replica.InContact(id, time.Now()) && l.gossip.State(id) != gossip.Left {
 			id := raft.ServerID(id)
 			contact[id], _ = l.replica.Transport.Contact(id)
 			out = append(out, id)

@@ -59,7 +59,7 @@ func (a *Admission) AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) 
 		}},
 	})
 	if err != nil {
-		return nil, err
+		return nil, a.explainRefusal(joiner, err)
 	}
 	// A repeated request may name another node id: that node is not listed, or is a
 	// different one.
@@ -78,6 +78,17 @@ func (a *Admission) AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) 
 		return nil, err
 	}
 	return a.response(certs)
+}
+
+// explainRefusal says what to do about a name that is taken. Most often the joiner is that very server, and has lost its data.
+func (a *Admission) explainRefusal(joiner *clusterpb.Node, refusal error) error {
+	namesake := a.cfg.Store.Read().NodeByName(joiner.GetName())
+	if !errs.Is(refusal, errs.AlreadyExists) || namesake == nil || namesake.GetId() == joiner.GetId() {
+		return refusal
+	}
+	return errs.New(errs.AlreadyExists, "another node is called %q, at %s: if this server has lost its data or replaces "+
+		`that one, run "waypoint operator raft remove-peer %[1]s" and start it again; otherwise choose another name`,
+		namesake.GetName(), namesake.GetAddr())
 }
 
 // checkJoin refuses requests that are invalid with any token.

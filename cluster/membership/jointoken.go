@@ -72,12 +72,12 @@ type Admission struct {
 	roster *Roster
 }
 
-// CreateJoinToken creates a token with which one node can join within lifetime; 0
-// means an hour. Everything but the addresses follows from the request id, so a retry
+// CreateJoinToken creates a token with which so many nodes can join within lifetime; 0
+// means one node, and an hour. Everything but the addresses follows from the request id, so a retry
 // with the same request id returns the same token. The returned text lacks the secret, of which
 // the server knows only the hash: the caller appends it.
 func (a *Admission) CreateJoinToken(
-	ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte,
+	ctx context.Context, requestID, tokenID string, lifetime time.Duration, uses uint32, secretHash []byte,
 ) (*clusterpb.CreateJoinTokenResponse, error) {
 	lifetime = cmp.Or(lifetime, joinLifetime)
 	if lifetime < 0 || lifetime > maxJoinLifetime {
@@ -108,6 +108,7 @@ func (a *Admission) CreateJoinToken(
 			CreatedAt:  timestamppb.New(created),
 			ExpiresAt:  expires,
 			SecretHash: secretHash,
+			JoinUses:   uses,
 		}}},
 	})
 	if err != nil {
@@ -117,7 +118,7 @@ func (a *Admission) CreateJoinToken(
 	if err != nil {
 		return nil, errors.Join(errs.New(errs.Internal, "encode join token"), err)
 	}
-	return &clusterpb.CreateJoinTokenResponse{Text: text, TokenId: t.TokenID, ExpiresAt: expires}, nil
+	return &clusterpb.CreateJoinTokenResponse{Text: text, TokenId: t.TokenID, ExpiresAt: expires, Uses: max(uses, 1)}, nil
 }
 
 // pinned returns the fingerprint of the CA that new clients pinned at the given time.

@@ -59,6 +59,7 @@ func (c Changes) Notify() {
 // Membership is the list of nodes and its changes.
 type Membership struct {
 	Roster     *Roster
+	Health     *Health
 	Admission  *Admission
 	Removal    *Removal
 	Leadership *Leadership
@@ -71,11 +72,13 @@ type Membership struct {
 
 // New registers the leader task with consensus, which must not run yet.
 func New(cfg Config) *Membership {
-	roster := &Roster{cfg: &cfg}
+	health := newHealth(&cfg)
+	roster := &Roster{cfg: &cfg, health: health}
 	ready := make(chan struct{})
 	keys := &GossipKeys{cfg: &cfg, ready: ready}
 	m := &Membership{
 		Roster:     roster,
+		Health:     health,
 		Admission:  &Admission{cfg: &cfg, roster: roster},
 		Removal:    &Removal{cfg: &cfg, requests: make(chan *removeRequest)},
 		Leadership: &Leadership{cfg: &cfg},
@@ -124,6 +127,7 @@ func (m *Membership) Run(ctx context.Context) error {
 	return task.Run(ctx,
 		m.announcer.run,
 		m.announcer.saveAddresses,
+		m.Health.run,
 		m.detector.run,
 		m.replaced.run,
 		m.replaced.probe,

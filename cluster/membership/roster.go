@@ -2,8 +2,8 @@ package membership
 
 import (
 	"cmp"
+	"context"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -13,12 +13,19 @@ import (
 )
 
 // Roster lists the members.
-type Roster struct{ cfg *Config }
+type Roster struct {
+	cfg    *Config
+	health *Health
+}
 
-// Members lists the cluster's nodes as this node sees them, by name.
+// Refresh asks the leader for its view of the servers, which is otherwise up to a second old.
+func (r *Roster) Refresh(ctx context.Context) { r.health.refresh(ctx) }
+
+// Members lists the cluster's nodes by name, with the leader's view of their health.
 func (r *Roster) Members() []*clusterpb.Member {
 	suffrage := suffrages(r.cfg.Consensus.Replica.Servers())
 	leader := r.cfg.Consensus.LeaderID()
+	view := r.health.view()
 	var out []*clusterpb.Member
 	for _, n := range r.cfg.Store.Read().Nodes() {
 		m := &clusterpb.Member{
@@ -27,6 +34,7 @@ func (r *Roster) Members() []*clusterpb.Member {
 			Suffrage: suffrage[n.GetId()],
 			Leader:   leader == n.GetId(),
 			Self:     n.GetId() == r.cfg.Self.GetId(),
+			Health:   r.health.of(n.GetId(), view),
 		}
 		m.Suffrage = cmp.Or(m.Suffrage, "none")
 		out = append(out, m)
@@ -65,39 +73,47 @@ func (r *Roster) RaftPeers() (*clusterpb.RaftPeersResponse, error) {
 	}
 	tx := r.cfg.Store.Read()
 	leader := r.cfg.Consensus.LeaderID()
-	leading := r.cfg.Consensus.Leading() != nil
+	view := r.health.view()
 	out := &clusterpb.RaftPeersResponse{
 		Term:         replica.Raft.CurrentTerm(),
 		CommitIndex:  replica.Raft.CommitIndex(),
 		AppliedIndex: tx.Meta().Index,
 	}
+
+	var quorum clusterpb.Quorum
 	for _, s := range future.Configuration().Servers {
 		n := tx.Node(string(s.ID))
-		p := &clusterpb.Peer{
-			Id:       string(s.ID),
-			Name:     n.GetName(),
-			Addr:     n.GetAddr(),
-			Suffrage: suffrageText(s.Suffrage),
-			Leader:   string(s.ID) == leader,
-		}
-		if c, ok := replica.Transport.Contact(s.ID); ok && leading {
-			p.LastContactMs = uint64(max(time.Since(c.At).Milliseconds(), 1))
-		}
-		out.Peers = append(out.Peers, p)
+		health := r.health.of(string(s.ID), view)
+		quorum.Count(s.Suffrage == raft.Voter, health.GetResponds() && !health.GetBehind())
+		out.Peers = append(out.Peers, &clusterpb.Peer{
+			Id:            string(s.ID),
+			Name:          n.GetName(),
+			Addr:          n.GetAddr(),
+			Suffrage:      suffrageText(s.Suffrage),
+			Leader:        string(s.ID) == leader,
+			LastContactMs: health.GetLastContactMs(),
+			Health:        health,
+		})
 	}
+	out.FailureTolerance = new(int32(quorum.Spare()))
 	return out, nil
 }
 
-// Servers returns the advertised addresses of the members that are up according to
-// gossip, this node's included.
+// Servers returns the advertised addresses of the members that are up, this node's included. A node
+// that is cut off cannot know which those are, and names all.
 func (r *Roster) Servers() []string {
+	isCutOff := r.health.IsCutOff()
+	mayBeUp := func(id string) bool {
+		return isCutOff || r.cfg.Gossip.State(id) == gossip.Alive || r.health.of(id, r.health.view()).GetResponds()
+	}
+
 	out := []string{r.cfg.Self.GetAddr()}
 	for _, n := range r.cfg.Store.Read().Nodes() {
 		addr := n.GetAddr()
 		if gossiped := r.cfg.Gossip.Node(n.GetId()).GetAddr(); gossiped != "" {
 			addr = gossiped
 		}
-		if n.GetId() != r.cfg.Self.GetId() && addr != "" && r.cfg.Gossip.State(n.GetId()) == gossip.Alive {
+		if n.GetId() != r.cfg.Self.GetId() && addr != "" && mayBeUp(n.GetId()) {
 			out = append(out, addr)
 		}
 	}

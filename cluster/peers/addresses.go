@@ -13,10 +13,14 @@ import (
 	"waypoint/cluster/gossip"
 	"waypoint/cluster/pki"
 	"waypoint/fsm/state"
+	"waypoint/internal/sockopt"
 )
 
 // attemptTimeout bounds dialing one address if there are more.
 const attemptTimeout = 2 * time.Second
+
+// maxUnsent bounds the bytes that wait in the socket of a Raft connection, so that a write that returns shows progress.
+const maxUnsent = 128 << 10
 
 // Members returns the other members, from tx or from the last run. A node starts with the state of its last
 // snapshot, whose members may have been replaced since. So the list of the last run counts until the state has
@@ -165,6 +169,9 @@ func (p *Peers) dialTLS(nodeID, alpn string, timeout time.Duration) (net.Conn, e
 		conn, err := p.cfg.Dial(addr, timeout)
 		if err != nil {
 			return nil, err
+		}
+		if alpn == pki.ALPNRaft {
+			sockopt.LimitUnsent(conn, maxUnsent)
 		}
 		// Data connections are not tracked: their users need the connection itself, and cannot make it again.
 		if alpn != pki.ALPNData {

@@ -204,11 +204,11 @@ func (p *Peers) closeRemoved() {
 	}
 }
 
-// connect connects to every member that is up, so that a newly elected leader is
-// reached at once. Writers would otherwise wait for the connection.
+// connect connects to every member, so that a newly elected leader is reached at once, and Connected
+// tells which members this node reaches. It does not ask gossip, which may miss them all.
 func (p *Peers) connect() {
 	for _, n := range p.cfg.Store.Read().Nodes() {
-		if n.GetId() == p.cfg.Identity.NodeID || p.cfg.Gossip.State(n.GetId()) != gossip.Alive {
+		if n.GetId() == p.cfg.Identity.NodeID {
 			continue
 		}
 		if conn, err := p.conn(n.GetId()); err == nil {

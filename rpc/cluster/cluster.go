@@ -25,10 +25,17 @@ const (
 	defaultLifetime = time.Hour
 	minLifetime     = time.Minute
 	maxLifetime     = 30 * 24 * time.Hour
+
+	// maxUses of a join token is far more than a cluster has servers, and keeps the token's row small.
+	maxUses = 100
+	// usesVersion is the version of the node protocol from which a join token can have several uses.
+	usesVersion = 9
 )
 
 // Roster lists the members.
 type Roster interface {
+	// Refresh brings the health of the members up to date, if there is a leader.
+	Refresh(ctx context.Context)
 	// Members returns all members as this node sees them, sorted by name.
 	Members() []*clusterpb.Member
 	// RaftPeers returns Raft's configuration as this node sees it.
@@ -37,10 +44,10 @@ type Roster interface {
 
 // Admission adds nodes.
 type Admission interface {
-	// CreateJoinToken creates a token for one new node. The same request id
+	// CreateJoinToken creates a token for new nodes. The same request id
 	// results in the same token.
 	CreateJoinToken(
-		ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte,
+		ctx context.Context, requestID, tokenID string, lifetime time.Duration, uses uint32, secretHash []byte,
 	) (*clusterpb.CreateJoinTokenResponse, error)
 	// AcceptJoin checks a join token and issues the new node's certificate.
 	AcceptJoin(ctx context.Context, req *clusterpb.JoinRequest) (*clusterpb.JoinResponse, error)
@@ -97,6 +104,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { clusterpb.RegisterClusterS
 
 // Members lists the nodes as this node sees them, so it works without a leader.
 func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
+	s.cfg.Roster.Refresh(ctx)
 	members := s.cfg.Roster.Members()
 	if req.GetStatus() {
 		up := slices.DeleteFunc(slices.Clone(members), isDown)
@@ -114,18 +122,19 @@ func (s *Service) Members(ctx context.Context, req *clusterpb.MembersRequest) (*
 	return &clusterpb.MembersResponse{
 		Members:           members,
 		ActiveNodeVersion: s.cfg.State.ReadLocal(ctx).Meta().NodeVersion,
+		FailureTolerance:  new(int32(clusterpb.QuorumOf(members).Spare())),
 	}, nil
 }
 
-// isDown reports whether gossip has lost a member.
-func isDown(m *clusterpb.Member) bool { return m.GetGossip() == "dead" || m.GetGossip() == "left" }
+func isDown(m *clusterpb.Member) bool { return !m.Responds() }
 
 // RaftPeers shows Raft's configuration and progress as this node sees them.
-func (s *Service) RaftPeers(context.Context, *clusterpb.RaftPeersRequest) (*clusterpb.RaftPeersResponse, error) {
+func (s *Service) RaftPeers(ctx context.Context, _ *clusterpb.RaftPeersRequest) (*clusterpb.RaftPeersResponse, error) {
+	s.cfg.Roster.Refresh(ctx)
 	return s.cfg.Roster.RaftPeers()
 }
 
-// CreateJoinToken creates a token with which one new node can join.
+// CreateJoinToken creates a token with which new nodes can join.
 func (s *Service) CreateJoinToken(
 	ctx context.Context, req *clusterpb.CreateJoinTokenRequest,
 ) (*clusterpb.CreateJoinTokenResponse, error) {
@@ -137,8 +146,29 @@ func (s *Service) CreateJoinToken(
 		return nil, errs.New(errs.Invalid,
 			"the join token's lifetime %s is out of range: give %s to 30 days", lifetime, minLifetime)
 	}
+	if err := s.checkUses(ctx, req.GetUses()); err != nil {
+		return nil, err
+	}
+
 	info := call.From(ctx)
-	return s.cfg.Admission.CreateJoinToken(ctx, info.RequestID, info.TokenID, lifetime, req.GetSecretHash())
+	return s.cfg.Admission.CreateJoinToken(ctx, info.RequestID, info.TokenID, lifetime, req.GetUses(), req.GetSecretHash())
+}
+
+func (s *Service) checkUses(ctx context.Context, uses uint32) error {
+	if uses <= 1 {
+		return nil
+	}
+	if uses > maxUses {
+		return errs.New(errs.Invalid, "a join token cannot have %d uses: give 1 to %d", uses, maxUses)
+	}
+
+	// Older servers would let the token work only once.
+	tx, err := s.cfg.State.Read(ctx)
+	if err == nil && tx.Meta().NodeVersion < usesVersion {
+		err = errs.New(errs.Unimplemented,
+			`a join token with several uses needs release 0.7 on all servers: see "waypoint operator upgrade check"`)
+	}
+	return err
 }
 
 // RemoveNode ends a node's membership. The id of a node that is not a member any more is

@@ -45,11 +45,13 @@ func (f *fake) Members() []*clusterpb.Member {
 	return []*clusterpb.Member{{Node: &clusterpb.Node{Name: "a"}, Leader: true, Self: true}}
 }
 
+func (*fake) Refresh(context.Context) {}
+
 func (f *fake) RaftPeers() (*clusterpb.RaftPeersResponse, error) {
 	return &clusterpb.RaftPeersResponse{Term: 7}, nil
 }
 
-func (f *fake) CreateJoinToken(_ context.Context, requestID, tokenID string, lifetime time.Duration, _ []byte) (*clusterpb.CreateJoinTokenResponse, error) {
+func (f *fake) CreateJoinToken(_ context.Context, requestID, tokenID string, lifetime time.Duration, _ uint32, _ []byte) (*clusterpb.CreateJoinTokenResponse, error) {
 	f.requestID, f.tokenID, f.lifetime = requestID, tokenID, lifetime
 	return &clusterpb.CreateJoinTokenResponse{Text: "join"}, nil
 }

@@ -120,7 +120,8 @@ type Config struct {
 	Tunnels    Tunnels
 	Edge       Edge
 	Requests   Requests
-	GossipKey  func() []byte // returns nil if this node's key may be out of date
+	Health     func() (*nodepb.HealthResponse, error) // fails with KIND_UNAVAILABLE on a follower
+	GossipKey  func() []byte                          // returns nil if this node's key may be out of date
 	RootKeys   func(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error)
 	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to a node's URL service
 
@@ -177,12 +178,18 @@ func (s *Service) ReadIndex(ctx context.Context, req *nodepb.ReadIndexRequest) (
 
 // Confirm answers with the time by this node's clock. The interceptors refuse nodes that are not members, so
 // an answer also confirms that the caller is a member.
-func (s *Service) Confirm(_ context.Context, req *nodepb.ConfirmRequest) (*nodepb.ConfirmResponse, error) {
+func (s *Service) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*nodepb.ConfirmResponse, error) {
 	resp := s.cfg.Clock.Compare(req)
+	resp.CallerAddr = s.cfg.Local.Store.Read().Node(call.From(ctx).NodeID).GetAddr()
 	if req.GetGossipKey() {
 		resp.GossipKey = s.cfg.GossipKey()
 	}
 	return resp, nil
+}
+
+// Health answers as the leader with its view of the servers.
+func (s *Service) Health(context.Context, *nodepb.HealthRequest) (*nodepb.HealthResponse, error) {
+	return s.cfg.Health()
 }
 
 // RootKeys lists and changes the root keyrings.

@@ -70,8 +70,10 @@ func (p *parts) JobOutput(_ context.Context, fence *deploymentpb.Fence, offset u
 func TestNodeAnswersOtherNodes(t *testing.T) {
 	f := rpctest.New(t)
 	p := &parts{leader: true}
-	server := f.Serve(node.New(node.Config{Consensus: p, Clock: p, Removal: p, Leases: p, Outputs: p}))
-	client := nodepb.NewNodeServiceClient(server.DialNode(ids.New()))
+	server := f.Serve(node.New(node.Config{Consensus: p, Clock: p, Removal: p, Leases: p, Outputs: p,
+		Local: node.Local{Store: f.Store}}))
+	caller := ids.New()
+	client := nodepb.NewNodeServiceClient(server.DialNode(caller))
 
 	apply := &nodepb.ApplyRequest{Commands: []*commandpb.Command{{RequestId: "1"}, {RequestId: "2"}}}
 	if r, err := client.Apply(t.Context(), apply); err != nil || len(r.GetResults()) != 2 || len(p.applied) != 2 {
@@ -82,6 +84,9 @@ func TestNodeAnswersOtherNodes(t *testing.T) {
 	}
 	if r, err := client.Confirm(t.Context(), &nodepb.ConfirmRequest{ClockSettled: true}); err != nil || r.GetTime() != 5e9+6 || !r.GetClockSettled() {
 		t.Errorf("confirm: %v, %v", r, err)
+	}
+	if r, err := client.Confirm(t.Context(), &nodepb.ConfirmRequest{}); err != nil || r.GetCallerAddr() != caller+":9701" {
+		t.Errorf("confirm: %v, %v, want the address that the cluster has for the caller", r, err)
 	}
 	if r, err := client.AcceptClock(t.Context(), &clusterpb.AcceptClockRequest{Check: true}); err != nil || !r.GetHeld() {
 		t.Errorf("accept clock: %v, %v", r, err)

@@ -47,7 +47,7 @@ func (s *Server) MoveUsers(before time.Time) {
 			continue // A forwarded connection cannot be resumed, so it stays until the node stops.
 		}
 		if ss.opened.Before(before) && time.Since(ss.opened) >= minMoveAge {
-			ss.end(errs.New(errs.Unavailable, "node %s is drained: use another one", s.chain.NodeName))
+			ss.end(errs.New(errs.Unavailable, "node %s is drained or cut off: use another one", s.chain.NodeName))
 		}
 	}
 }

@@ -18,6 +18,8 @@ type Config struct {
 	State   *call.State
 	NodeID  string
 	Servers func() []string // addresses of all members
+	// ReachesLeader tells about this moment, and IsCutOff about the last seconds. Both may be nil.
+	ReachesLeader, IsCutOff func() bool
 }
 
 // Service answers for package waypoint.version.
@@ -42,6 +44,12 @@ func (s *Service) Get(ctx context.Context, _ *versionpb.GetRequest) (*versionpb.
 		NodeId:    s.cfg.NodeID,
 		Drained:   tx.Node(s.cfg.NodeID).GetDrainedAt() != nil,
 	}
+	// Clients of every release leave a drained node.
+	if s.cfg.IsCutOff != nil && s.cfg.IsCutOff() {
+		reply.Drained = true
+	}
+	reply.Leaderless = s.cfg.ReachesLeader != nil && !s.cfg.ReachesLeader()
+
 	if call.From(ctx).HasValidToken {
 		reply.Servers = s.cfg.Servers()
 	}

@@ -16,6 +16,7 @@ import (
 	_ "waypoint/api/clusterpb"
 	_ "waypoint/api/configpb"
 	_ "waypoint/api/databasepb"
+	_ "waypoint/api/debugpb"
 	_ "waypoint/api/deploymentpb"
 	_ "waypoint/api/entrypointpb"
 	_ "waypoint/api/execpb"

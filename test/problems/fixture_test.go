@@ -322,9 +322,6 @@ func (w *world) listen() <-chan *notifypb.Message {
 		Store: w.Store, Now: now, Open: w.Keyring.Open, Members: w.Members, Vitals: w.Vitals, URL: w.URL,
 		Logger: hclog.NewNullLogger(),
 		WebURL: func() string { return "" },
-		Answers: func(id string) bool {
-			return slices.ContainsFunc(w.servers, func(m *clusterpb.Member) bool { return m.GetNode().GetId() == id && m.Responds() })
-		},
 		Send: func(_ context.Context, _ *send.Endpoint, m *notifypb.Message) error {
 			messages <- m
 			return nil

@@ -115,6 +115,13 @@ func machineExamples() map[problems.Kind]example {
 		problems.ServerDrained: {"server/id-b/drained/", "Server b is drained", func(w *world) {
 			w.servers[1].Node.DrainedAt = in(0)
 		}},
+		problems.ServerBehind: {"server/behind/id-b/", "lacks 7 of the leader's log entries", func(w *world) {
+			w.servers[1].Health = &clusterpb.Health{FromLeader: true, Responds: true, Behind: true, Lag: 7}
+		}},
+		problems.GossipLost: {"server/gossip/id-b/", "Gossip does not reach server b", func(w *world) {
+			w.servers[1].Gossip = "dead"
+			w.servers[1].Health = &clusterpb.Health{FromLeader: true, Responds: true, GossipLost: true}
+		}},
 		problems.QuorumAtRisk: {"quorum/cluster/", "add a third", func(w *world) { w.servers[2].Suffrage = "nonvoter" }},
 		problems.DNSProviderFails: {"server/dns-provider/fails/", "b cannot update the DNS provider", func(w *world) {
 			put(w, w.servers[1].GetNode())

@@ -92,7 +92,6 @@ func (w *world) elect() {
 			})
 			return list
 		},
-		Answers: func(id string) (up bool) { w.with(func() { up = id != w.lost }); return up },
 		Vitals: func() map[string]*nodepb.StatusResponse {
 			all := map[string]*nodepb.StatusResponse{"n1": {Vitals: &nodepb.Vitals{}}, "n3": {Vitals: &nodepb.Vitals{}}}
 			w.with(func() { all["n2"] = &nodepb.StatusResponse{Vitals: w.vitals, Archives: w.archives} })

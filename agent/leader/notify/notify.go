@@ -45,8 +45,7 @@ type Notifier struct {
 	Now     func() time.Time // the cluster's time
 	Open    func(sealed, aad []byte) ([]byte, error)
 	Send    func(context.Context, *send.Endpoint, *notifypb.Message) error
-	Members func() []*clusterpb.Member // the caller may change the result
-	Answers func(nodeID string) bool   // reports whether another node is in contact with this leader
+	Members func() []*clusterpb.Member
 	// Vitals returns the last answers of the servers, by their IDs.
 	Vitals func() map[string]*nodepb.StatusResponse
 	URL    func(host string) string // returns the URL of an app's host, or ""

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/agent/leader"
-	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
@@ -121,7 +120,7 @@ func (w *watcher) scan() *scan {
 	report := problems.Find(problems.Input{
 		State:     s.tx,
 		Now:       s.now,
-		Servers:   w.servers(),
+		Servers:   w.Members(),
 		Vitals:    w.Vitals(),
 		URL:       w.URL,
 		Restarts:  w.restarts.count(s.tx, s.now),
@@ -133,18 +132,6 @@ func (w *watcher) scan() *scan {
 	s.closeRest(report.Unknown)
 	w.streaks = s.seen
 	return s
-}
-
-// servers returns the members. A leader knows better than gossip which of them count for its quorum.
-func (w *watcher) servers() []*clusterpb.Member {
-	all := w.Members()
-	for _, m := range all {
-		m.Gossip = "dead"
-		if m.GetSelf() || w.Answers(m.GetNode().GetId()) {
-			m.Gossip = "alive"
-		}
-	}
-	return all
 }
 
 func (s *scan) record(ctx context.Context, term leader.Term) error {

@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/common/expfmt"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/journalpb"
@@ -54,7 +56,7 @@ type Config struct {
 func (c Config) leads() bool { return c.Cluster.Consensus.Leading() != nil }
 
 // New returns the handler for Prometheus.
-func New(cfg Config) (http.Handler, error) {
+func New(cfg Config) (*Metrics, error) {
 	stats := cfg.Cluster.Consensus.Replica.Stats
 	all := []prometheus.Collector{
 		collectors.NewGoCollector(),
@@ -79,10 +81,27 @@ func New(cfg Config) (http.Handler, error) {
 		ErrorHandling: promhttp.ContinueOnError,
 	})
 	handler = buffered(handler)
-	if cfg.Authorize == nil {
-		return handler, nil
+	if cfg.Authorize != nil {
+		handler = authorized(handler, cfg.Authorize)
 	}
-	return authorized(handler, cfg.Authorize), nil
+	return &Metrics{Handler: handler, registry: registry}, nil
+}
+
+// Metrics serves the metrics of a node.
+type Metrics struct {
+	http.Handler
+	registry *prometheus.Registry
+}
+
+// Write writes the metrics in Prometheus's text format, without asking for a token.
+func (m *Metrics) Write(w io.Writer) error {
+	families, _ := m.registry.Gather() // As for a scrape, a metric that fails is left out.
+	for _, family := range families {
+		if _, err := expfmt.MetricFamilyToText(w, family); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // buffered makes one answer at a time, which bounds the CPU time that clients can use. It

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/protocol/upgrade"
 	running "waypoint/version"
 )
@@ -36,6 +37,8 @@ func memberState(s server) state {
 	switch {
 	case !m.Responds():
 		return failure("Does not respond")
+	case m.GetHealth().GetBehind():
+		return warning("Behind: it does not keep up with the log")
 	case m.GetNode().GetDrainedAt() != nil:
 		return warning("Drained: clients are moved to other servers")
 	case s.standsBy:
@@ -52,8 +55,17 @@ func memberState(s server) state {
 // drained allows the other servers the same lag.
 const maxLag = 1024
 
-// Log says how far the server has applied the Raft log.
+// Log says how far the server has the Raft log, and when the leader last heard from one that is silent.
 func (s server) Log() state {
+	health := s.Member.GetHealth()
+	silence := time.Duration(health.GetLastContactMs()) * time.Millisecond
+	if !s.Member.Responds() && silence >= time.Second {
+		return warning(fmt.Sprintf("%d entries behind, last contact %s ago", health.GetLag(), amount.Span(silence.Round(time.Second))))
+	}
+	if health.GetBehind() {
+		return warning(fmt.Sprintf("%d entries behind", health.GetLag()))
+	}
+
 	lag := s.newest - s.Member.GetAppliedIndex()
 	switch {
 	case s.Member.GetAppliedIndex() == 0:
@@ -142,7 +154,8 @@ func quorum(members []*clusterpb.Member) state {
 	voters, up, spare := q.Voters, q.Up, q.Spare()
 	switch {
 	case spare < 0:
-		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, q.Needed()))
+		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do. %s",
+			up, voters, q.Needed(), clusterpb.ViewMayBeOld))
 	case clusterpb.OnlyVoter(members) != nil:
 		return usual(fmt.Sprintf("Only %s votes, so the cluster stops if that server fails. Surviving a failure takes 3 servers.",
 			clusterpb.OnlyVoter(members).GetNode().GetName()))

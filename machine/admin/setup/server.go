@@ -101,7 +101,8 @@ func (s *Setup) startServers(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("create a join token: %w", err)
 		}
-		return s.startFirst(ctx, m, "WAYPOINT_JOIN_TOKEN="+reply.GetText()+"\n")
+		// The cluster runs, so a server that cannot reach it should say why, and not wait.
+		return s.startFirst(ctx, m, "WAYPOINT_JOIN_TOKEN="+reply.GetText()+"\nWAYPOINT_JOIN_TIMEOUT=1s\n")
 	})
 }
 

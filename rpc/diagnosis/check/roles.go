@@ -19,7 +19,7 @@ func (k *checker) where(condition func(*inventory.Machine) bool) []*inventory.Ma
 
 // serverAvailable reports whether the others can count on a machine's server.
 func serverAvailable(m *inventory.Machine) bool {
-	return m.ServerResponds() && !m.Server.Drained && !m.Drained()
+	return m.ServerResponds() && !m.Server.Health.GetBehind() && !m.Server.Drained && !m.Drained()
 }
 
 // runnerAvailable reports whether the others can count on a machine's runner and its Docker engine.

@@ -127,6 +127,7 @@ func (g *gatherer) addServer(member *clusterpb.Member, all []*clusterpb.Member) 
 		PublicAddrs: node.GetPublicAddrs(),
 		JoinedAt:    timeOf(node.GetJoinedAt()),
 		Responds:    member.Responds(),
+		Health:      member.GetHealth(),
 		Voter:       member.Votes(),
 		StandsBy:    member.StandsBy(all) && g.tx.AvoidsTwoVoters(),
 		PassesVote:  clusterpb.QuorumOf(all).Voters < 3 && g.tx.AvoidsTwoVoters(),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/api/apppb"
+	"waypoint/api/clusterpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
@@ -100,6 +101,7 @@ type Server struct {
 	PublicAddrs []string
 	JoinedAt    time.Time
 	Responds    bool
+	Health      *clusterpb.Health // nil if the server that was asked has a release before 0.7
 	Voter       bool
 	StandsBy    bool // it gets no vote until there is a third server
 	PassesVote  bool // a drain leaves another server as the only voter

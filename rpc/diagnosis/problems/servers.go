@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"waypoint/api/clusterpb"
 	"waypoint/api/notifypb"
@@ -16,6 +17,8 @@ import (
 const (
 	ServerLost    Kind = "server-lost"
 	ServerDrained Kind = "server-drained"
+	ServerBehind  Kind = "server-behind"
+	GossipLost    Kind = "gossip-lost"
 	QuorumAtRisk  Kind = "quorum-at-risk"
 	ArchivesLate  Kind = "archives-late"
 	DiskFull      Kind = "disk-full"
@@ -45,13 +48,18 @@ func (s *scan) checkServers() {
 	if clusterpb.OnlyVoter(s.Servers).Responds() {
 		impact = "The only voting server is up"
 	}
-	if quorum.Spare() >= 0 {
-		impact += ", so the cluster works"
+	switch spare := quorum.Spare(); {
+	case spare > 0:
+		impact += fmt.Sprintf(", so the cluster works, and %d more may fail.", spare)
+	case spare == 0:
+		impact += ", so the cluster works."
+	default:
+		impact += "."
 	}
-	impact += "."
 	for _, m := range s.cluster.Machines {
 		if m.Server != nil {
 			s.checkServer(m, impact)
+			s.checkHealth(m, impact)
 			s.checkVitals(m)
 			s.checkLogHistory(m)
 		}
@@ -89,10 +97,15 @@ func (s *scan) checkQuorum(quorum clusterpb.Quorum, impact string) {
 			p.Cause = cmp.Or(p.Cause, lost.Cause)
 			p.Hold = min(p.Hold, lost.Hold)
 		}
+		if m.GetHealth().GetBehind() && m.Votes() && len(names) == 0 {
+			p.Detail = m.GetNode().GetName() + " does not keep up with the log"
+			p.advice = advise(inspect)
+		}
 	}
 	if quorum.Spare() < 0 {
 		p.Title = "The cluster has no quorum"
 		p.Severity = outage
+		p.Impact += " " + clusterpb.ViewMayBeOld
 	}
 	s.add(p)
 }
@@ -116,6 +129,9 @@ func (s *scan) checkServer(m *inventory.Machine, impact string) {
 	} else if p.Cause == "" {
 		p.Severity = failure
 	}
+	if silence := time.Duration(m.Server.Health.GetLastContactMs()) * time.Millisecond; silence >= time.Second {
+		p.Detail += "; the leader last heard from it " + amount.Span(silence.Round(time.Second)) + " ago"
+	}
 	if !m.Server.Responds {
 		s.add(p)
 		return
@@ -129,6 +145,51 @@ func (s *scan) checkServer(m *inventory.Machine, impact string) {
 		p.advice = advise(resumeServer)
 		p.Hold = Reminder
 		s.add(p)
+	}
+}
+
+// checkHealth checks what can be wrong with a server that responds to the leader.
+func (s *scan) checkHealth(m *inventory.Machine, impact string) {
+	what := "Server " + m.Server.Name
+	behindKey := keyOf(notifypb.TypeServer, "behind", m.Server.ID)
+	gossipKey := keyOf(notifypb.TypeServer, "gossip", m.Server.ID)
+	health := m.Server.Health
+	if !health.GetFromLeader() || !health.GetResponds() {
+		s.unknown(behindKey)
+		s.unknown(gossipKey)
+		return
+	}
+
+	if health.GetBehind() {
+		s.add(&Problem{
+			Key:     behindKey,
+			Kind:    ServerBehind,
+			Subject: named("server", m.Server.Name),
+			Title:   what + " is behind",
+			Detail:  fmt.Sprintf("it responds, but lacks %d of the leader's log entries: check its disk and network", health.GetLag()),
+			Impact:  impact,
+			Remedy:  "waypoint operator members",
+			advice:  advise(inspect).withCommand(m.Name, serverLogCommand),
+			Hold:    SlowGrace, // A new server may need a while for a large state.
+		})
+	} else {
+		s.ended(behindKey, what+" has caught up", impact)
+	}
+
+	if health.GetGossipLost() {
+		s.add(&Problem{
+			Key:     gossipKey,
+			Kind:    GossipLost,
+			Subject: named("server", m.Server.Name),
+			Title:   "Gossip does not reach server " + m.Server.Name,
+			Detail:  "let all servers reach " + s.State.Node(m.Server.ID).GetGossipAddr() + " and each other's gossip port, by TCP and UDP",
+			Impact:  "The server works. But servers cannot join, find new addresses, or begin to use a new release's features.",
+			Remedy:  "waypoint operator members",
+			advice:  advise(inspect).withCommand(m.Name, serverLogCommand),
+			Hold:    Grace,
+		})
+	} else {
+		s.ended(gossipKey, "Gossip reaches server "+m.Server.Name+" again", impact)
 	}
 }
 

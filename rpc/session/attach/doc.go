@@ -24,6 +24,7 @@ import (
 // Node is what registries need to know of the node that they run on.
 type Node struct {
 	ID      string
+	Addr    string // advertised host:port
 	BootID  string
 	Store   *state.Store
 	Applier Applier
@@ -31,6 +32,9 @@ type Node struct {
 	// leaves out this node.
 	Servers      func() []string
 	OtherServers func() []string
+	// CutOff returns a channel that is closed while this node is cut off from the
+	// cluster. Default: it never is.
+	CutOff func() <-chan struct{}
 	// Now is the cluster's time, which decides how old a request is. Default:
 	// time.Now.
 	Now    func() time.Time

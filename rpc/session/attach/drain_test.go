@@ -27,7 +27,7 @@ func TestStreamsThatStayAreAskedAgainLater(t *testing.T) {
 	var first []string // of the servers that each was offered
 	asked := func(since, now time.Time, servers ...string) int {
 		first = nil
-		streams.MoveAway(since, now, servers, func(_ *fakeStream, servers []string) { first = append(first, servers[0]) })
+		streams.MoveAway(since, now, moveRetry, servers, func(_ *fakeStream, servers []string) { first = append(first, servers[0]) })
 		return len(first)
 	}
 	for i := range 4 {
@@ -63,7 +63,7 @@ func TestMovesArePaced(t *testing.T) {
 	total, rounds := 0, 0
 	for total < 1000 && rounds < 10 {
 		rounds++
-		streams.MoveAway(since, since.Add(time.Duration(rounds)*time.Second), []string{"b"}, func(*fakeStream, []string) { total++ })
+		streams.MoveAway(since, since.Add(time.Duration(rounds)*time.Second), moveRetry, []string{"b"}, func(*fakeStream, []string) { total++ })
 	}
 	if total != 1000 || rounds != 4 {
 		t.Errorf("%d asked in %d rounds", total, rounds)

@@ -156,15 +156,8 @@ func New(cfg Config) *Registry {
 func (r *Registry) Run(ctx context.Context) error {
 	defer r.life.Close()
 	endIdle := func(ctx context.Context) error { return r.streams.EndIdle(ctx, r.cfg.IdleTimeout) }
-	return task.Run(ctx, r.reconcile, r.sendGrants, r.removeOldRings, r.moveWhileDrained, endIdle)
-}
-
-// moveWhileDrained asks instances to move to other nodes while this node is drained. An
-// instance that reaches no other node stays.
-func (r *Registry) moveWhileDrained(ctx context.Context) error {
-	return r.cfg.Node.WhileDrained(ctx, func(since time.Time) {
-		r.streams.MoveAway(since, time.Now(), r.cfg.Node.OtherServers(), move("node is drained"))
-	})
+	moveAway := func(ctx context.Context) error { return r.streams.MoveWhileDrained(ctx, r.cfg.Node, move) }
+	return task.Run(ctx, r.reconcile, r.sendGrants, r.removeOldRings, moveAway, endIdle)
 }
 
 // move returns a function that asks an instance to move to one of the servers.
