@@ -149,12 +149,13 @@ func clusterListings() []listing {
    n3    10.0.0.3:9701  alive, drained  voter     0.1.0    1m ago  01JNB00000000000000000000B
 `, &clusterpb.MembersResponse{}, "No members"},
 		{"operator raft list-peers", "waypoint.cluster.Cluster/RaftPeers", &clusterpb.RaftPeersResponse{Peers: []*clusterpb.Peer{
-			{Id: idA, Name: "n1", Addr: "10.0.0.1:9701", Suffrage: "voter", Leader: true},
-			{Id: idB, Name: "n2", Addr: "10.0.0.2:9701", Suffrage: "voter", LastContactMs: 12},
+			{Id: idA, Name: "n1", Addr: "10.0.0.1:9701", Suffrage: "voter", Leader: true, Health: &clusterpb.Health{Responds: true}},
+			{Id: idB, Name: "n2", Addr: "10.0.0.2:9701", Suffrage: "voter", LastContactMs: 12,
+				Health: &clusterpb.Health{Responds: true, Behind: true, LastContactMs: 12, Lag: 70}},
 		}, Term: 2, CommitIndex: 90, AppliedIndex: 89}, `
-   NAME  ADDRESS        SUFFRAGE  CONTACT  ID
-*  n1    10.0.0.1:9701  voter     -        01JNA00000000000000000000A
-   n2    10.0.0.2:9701  voter     12ms     01JNB00000000000000000000B
+   NAME  ADDRESS        SUFFRAGE  HEALTH  CONTACT  LAG  ID
+*  n1    10.0.0.1:9701  voter     ok      -        -    01JNA00000000000000000000A
+   n2    10.0.0.2:9701  voter     behind  12ms     70   01JNB00000000000000000000B
 
 term 2, committed 90, applied 89
 `, nil, ""},

@@ -231,6 +231,7 @@ func clusterCommands() cli.Table {
 		{Name: "notify remove", New: notifyRemoveCommand},
 		group(headingCluster, "operator", "Tools for cluster operators", "waypoint operator members"),
 		{Name: "operator members", New: operator.MembersCommand},
+		{Name: "operator debug", New: operator.DebugCommand},
 		group("", "operator raft", "Inspect and change the Raft configuration", "waypoint operator raft list-peers"),
 		{Name: "operator raft list-peers", New: operator.RaftListPeersCommand},
 		{Name: "operator raft remove-peer", New: operator.RaftRemovePeerCommand},

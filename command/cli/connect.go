@@ -28,6 +28,7 @@ type Target struct {
 	// Learned are more servers, which the cluster has named in earlier runs.
 	Learned []string
 	Bulk    bool // as in client.Config
+	Stay    bool // as in client.Config
 }
 
 // Connection holds the flags of a command that connects to a cluster.

@@ -43,7 +43,8 @@ func newClient(t Target, isService bool, logger hclog.Logger) (*pinningClient, e
 		CA:       t.CA,
 		Token:    t.Token,
 		Spread:   isService,
-		Probe:    isService,
+		Probe:    true,
+		Stay:     t.Stay,
 		Bulk:     t.Bulk,
 		Logger:   logger,
 	})

@@ -69,7 +69,7 @@ func (c *slowCallConn) reason(ctx context.Context) string {
 		if m.GetLeader() {
 			return "waiting for a response ..."
 		}
-		if m.GetGossip() == "alive" {
+		if m.Responds() {
 			alive++
 		}
 	}

@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"context"
+	"io"
 
 	"waypoint/agent"
 	"waypoint/cluster"
 	"waypoint/command/cli"
+	"waypoint/internal/headtail"
 	"waypoint/internal/sdnotify"
 )
 
@@ -22,6 +24,9 @@ different addresses, set -advertise and -gossip-advertise.
 
 SIGTERM or Ctrl-C stops the node gracefully: it transfers leadership and finishes open requests. A second signal
 exits immediately.`
+
+// recentLogBytes bounds what a server remembers of its own log.
+const recentLogBytes = 1 << 20
 
 // serverSettings are the settings of a server node.
 type serverSettings struct {
@@ -105,7 +110,11 @@ func (s *serverSettings) load(env *cli.Env) (*serverSettings, error) {
 }
 
 func (s *serverSettings) run(ctx context.Context, env *cli.Env) error {
-	logger, err := s.log.Logger(env, "waypoint")
+	// A bug report gets the beginning and the end of the log.
+	s.node.RecentLog = headtail.New(recentLogBytes)
+	logging := *env
+	logging.Stderr = io.MultiWriter(s.node.RecentLog, env.Stderr)
+	logger, err := s.log.Logger(&logging, "waypoint")
 	if err != nil {
 		return err
 	}

@@ -108,6 +108,8 @@ func firstStartFlags(f *cli.Flags, cfg *agent.Config) {
 	f.Bool(&cfg.Bootstrap, "bootstrap", "create a new cluster; requires an empty data directory")
 	f.String(&cfg.JoinToken, "join-token", "", complete.PredictAnything,
 		"join a cluster with this `token`; @file reads it from a file")
+	f.Duration(&cfg.JoinTimeout, "join-timeout", 0,
+		"make no further attempt to join after this `duration`; 0 means to wait until the cluster answers")
 	f.String(&cfg.Restore, "restore", "", complete.PredictFiles("*"),
 		"restore a cluster, of which no node is left, from this snapshot archive (`file`); "+
 			"requires an empty data directory and -keyring")

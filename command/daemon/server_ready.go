@@ -120,7 +120,7 @@ the token:
   %s
   rm %s
 
-Then add nodes. Each one needs its own token. -name defaults to the host name:
+Then add nodes. A token adds one, or as many as -uses says. -name defaults to the host name:
 
   waypoint server join-token
   waypoint server run -join-token=TOKEN -data-dir=DIR -name=NAME

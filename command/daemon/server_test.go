@@ -61,7 +61,7 @@ the token:
   waypoint login -addr=10.0.0.1:9701 -ca=sha256:aa -token=@`+data+`/admin.token
   rm `+data+`/admin.token
 
-Then add nodes. Each one needs its own token. -name defaults to the host name:
+Then add nodes. A token adds one, or as many as -uses says. -name defaults to the host name:
 
   waypoint server join-token
   waypoint server run -join-token=TOKEN -data-dir=DIR -name=NAME
@@ -73,7 +73,7 @@ Press Ctrl-C to stop this node.
 `, "server", "run", "-bootstrap", "-data-dir=n1", "-name=n1", "-addr=10.0.0.1:9701", "-profile=wan", "-log-store=bolt")
 	want := agent.Config{DataDir: data, Name: "n1", Addr: "10.0.0.1:9701", Profile: "wan", LogStore: "bolt", Bootstrap: true,
 		Audit: agent.AuditConfig{Size: 50, Files: 4}, Drains: agent.DrainConfig{Buffer: 256}, Archives: archiver.Settings{Every: time.Hour, Keep: 72},
-		StateLimit: agent.DefaultStateLimit, TokenCalls: agent.DefaultTokenCalls}
+		StateLimit: agent.DefaultStateLimit, TokenCalls: agent.DefaultTokenCalls, RecentLog: cfg.RecentLog}
 	if !reflect.DeepEqual(*cfg, want) {
 		t.Errorf("the node is %+v, want %+v", *cfg, want)
 	}

@@ -17,7 +17,9 @@ func MembersCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the server nodes",
-		Help: `GOSSIP is the state of each node as seen by the node that responds; "drained" means that its clients
+		Help: healthHelp + `
+
+GOSSIP only finds addresses, and shows each node as seen by the node that responds; "drained" means that its clients
 are moved to other nodes. SUFFRAGE is "voter", or "nonvoter" while a node is catching up, and for the second of two
 machines. ARCHIVE is the age of the newest snapshot archive that the node has saved automatically (see "waypoint
 server run -archive-dir"). The star marks the leader.
@@ -31,20 +33,23 @@ A second table shows the log history and the drains of nodes that have any. It c
 				if err != nil {
 					return fmt.Errorf("list members: %w", err)
 				}
-				return conn.Show(env, reply, func(w io.Writer) error { return showMembers(w, env, reply.GetMembers()) })
+				return conn.Show(env, reply, func(w io.Writer) error { return showMembers(w, env, reply) })
 			})
 		},
 	}
 }
 
-func showMembers(w io.Writer, env *cli.Env, members []*clusterpb.Member) error {
-	table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "RELEASE", "BOOTED", "ARCHIVE", "ID")
+func showMembers(w io.Writer, env *cli.Env, reply *clusterpb.MembersResponse) error {
+	members := reply.GetMembers()
+	table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "HEALTH", "CONTACT", "LAG",
+		"RELEASE", "BOOTED", "ARCHIVE", "ID")
 	for _, m := range members {
 		node := m.GetNode()
 		booted := output.Ago(env.Now(), node.GetBootedAt())
 		archived := output.Ago(env.Now(), m.GetArchives().GetCompletedAt())
+		health, contact, lag := healthCells(m.GetHealth(), m.GetHealth().GetLastContactMs())
 		table.Row(leaderMark(m.GetLeader()), node.GetName(), node.GetAddr(), formatGossip(m), m.GetSuffrage(),
-			node.GetBuild().GetRelease(), booted, archived, node.GetId())
+			health, contact, lag, node.GetBuild().GetRelease(), booted, archived, node.GetId())
 	}
 	if err := output.TableOrHint(table, "No members.")(w); err != nil {
 		return err
@@ -52,7 +57,10 @@ func showMembers(w io.Writer, env *cli.Env, members []*clusterpb.Member) error {
 	if err := showLogStatus(w, env, members); err != nil {
 		return err
 	}
-	return showArchiveErrors(w, members)
+	if err := showArchiveErrors(w, members); err != nil {
+		return err
+	}
+	return showTolerance(w, reply.FailureTolerance, clusterpb.HasLeader(members))
 }
 
 func showArchiveErrors(w io.Writer, members []*clusterpb.Member) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"waypoint/api/clusterpb"
 	"waypoint/command/cli"
@@ -16,8 +17,9 @@ func RaftListPeersCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the Raft configuration",
-		Help: `If this list differs from "waypoint operator members", this one is right. CONTACT is the time
-since the leader last heard from a follower; only the leader reports it.`,
+		Help: `If this list differs from "waypoint operator members", this one is right.
+
+` + healthHelp,
 		Examples: `waypoint operator raft list-peers`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -33,18 +35,18 @@ since the leader last heard from a follower; only the leader reports it.`,
 }
 
 func showPeers(w io.Writer, reply *clusterpb.RaftPeersResponse) error {
-	table := output.NewTable("", "NAME", "ADDRESS", "SUFFRAGE", "CONTACT", "ID")
+	table := output.NewTable("", "NAME", "ADDRESS", "SUFFRAGE", "HEALTH", "CONTACT", "LAG", "ID")
 	for _, p := range reply.GetPeers() {
-		contact := ""
-		if ms := p.GetLastContactMs(); ms > 0 {
-			contact = fmt.Sprintf("%dms", ms)
-		}
-		table.Row(leaderMark(p.GetLeader()), p.GetName(), p.GetAddr(), p.GetSuffrage(), contact, p.GetId())
+		health, contact, lag := healthCells(p.GetHealth(), p.GetLastContactMs())
+		table.Row(leaderMark(p.GetLeader()), p.GetName(), p.GetAddr(), p.GetSuffrage(), health, contact, lag, p.GetId())
 	}
 	if err := table.Write(w); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\nterm %d, committed %d, applied %d\n",
 		reply.GetTerm(), reply.GetCommitIndex(), reply.GetAppliedIndex())
-	return err
+	if err != nil {
+		return err
+	}
+	return showTolerance(w, reply.FailureTolerance, slices.ContainsFunc(reply.GetPeers(), (*clusterpb.Peer).GetLeader))
 }

@@ -13,6 +13,9 @@ data_dir = "/var/lib/waypoint"
 # bootstrap  = true
 # join_token = "@/etc/waypoint/join-token"
 
+# The node waits until the cluster answers, unless this limits its attempts.
+# join_timeout = "10m"
+
 # Or it restores a lost cluster from an archive of "waypoint operator snapshot save", with the
 # keyring of one of its nodes.
 # restore = "/root/waypoint.snapshot"

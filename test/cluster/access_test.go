@@ -114,6 +114,8 @@ var admitted = map[string]string{
 	"waypoint.bucket.BucketService/SetSchedule": "user",
 	"waypoint.bucket.BucketService/ClearMark":   "user",
 
+	"waypoint.debug.DebugService/Collect": "user node",
+
 	"waypoint.trash.TrashService/List":     "user",
 	"waypoint.trash.TrashService/Undelete": "user",
 	"waypoint.trash.TrashService/Empty":    "user",
@@ -296,6 +298,7 @@ var admitted = map[string]string{
 
 	"waypoint.node.NodeService/Apply":          "node",
 	"waypoint.node.NodeService/ReadIndex":      "node",
+	"waypoint.node.NodeService/Health":         "node",
 	"waypoint.node.NodeService/Confirm":        "node",
 	"waypoint.node.NodeService/RootKeys":       "node",
 	"waypoint.node.NodeService/RemoveNode":     "node",
