@@ -90,7 +90,7 @@ func (s *injection) damage(ctx context.Context, what string, change func(f *os.F
 	if err := s.remove(ctx, n); err != nil {
 		return nil, err
 	}
-	return nil, s.replace(ctx, n)
+	return nil, errors.Join(s.checkService(ctx, n), s.replace(ctx, n))
 }
 
 // newestLog is the file that a node writes its newest entries to.

@@ -51,13 +51,12 @@ func (w *testbed) healthy(ctx context.Context) error {
 	return nil
 }
 
-// ask lets a client talk to one node, and returns an error if another one
-// answered.
+// ask lets a client talk to one node.
 func (w *testbed) ask(ctx context.Context, n *harness.Node, limit time.Duration, call func(context.Context, grpc.ClientConnInterface) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	conn, err := client.New(client.Config{
-		Addrs: []string{n.Addr}, CA: w.cluster.CA, Token: w.cluster.Token, Dial: w.host(harness.UserRole, 0).Dial,
+		Addrs: []string{n.Addr}, CA: w.cluster.CA, Token: w.cluster.Token, Dial: w.host(harness.UserRole, 0).Dial, Stay: true,
 	})
 	if err != nil {
 		return err
@@ -65,9 +64,6 @@ func (w *testbed) ask(ctx context.Context, n *harness.Node, limit time.Duration,
 	defer conn.Close()
 	if err := call(ctx, conn.Conn()); err != nil {
 		return fmt.Errorf("ask node %s: %w", n.Name, err)
-	}
-	if at := conn.Current(); at != n.Addr {
-		return fmt.Errorf("node %s did not answer, %q did", n.Name, at)
 	}
 	return nil
 }

@@ -34,6 +34,25 @@ type injection struct {
 	*testbed
 	random *rand.Rand
 	inUse  *inUse
+
+	service  *service        // nil if it is not checked during this fault
+	impaired []*harness.Node // those that visitors cannot rely on
+	failures int             // how many nodes count as failed; 0 if the fault hits clients or all nodes
+}
+
+// impair notes that the fault hits one more node.
+func (s *injection) impair(n *harness.Node) *harness.Node {
+	s.impaired = append(s.impaired, n)
+	s.failures++
+	return n
+}
+
+// checkService checks that users are served, for a fault that ends before its begin function returns.
+func (s *injection) checkService(ctx context.Context, absent *harness.Node) error {
+	if s.service == nil {
+		return nil
+	}
+	return s.service.check(ctx, []*harness.Node{absent})
 }
 
 // inUse holds the nodes that concurrent faults have chosen.
@@ -47,15 +66,15 @@ func (s *injection) victim(ctx context.Context) *harness.Node {
 	leader, node := s.random.IntN(2) == 0, s.random.IntN(len(s.members()))
 	if leader {
 		if n := s.leader(ctx); n != nil && s.claim(n) {
-			return n
+			return s.impair(n)
 		}
 	}
 	for i := range s.members() {
 		if n := s.members()[(node+i)%len(s.members())]; s.claim(n) {
-			return n
+			return s.impair(n)
 		}
 	}
-	return s.members()[node]
+	return s.impair(s.members()[node])
 }
 
 func (s *injection) claim(n *harness.Node) bool {
@@ -116,6 +135,8 @@ type nemesis struct {
 	testbed *testbed
 	seed    uint64
 	plan    *plan
+	service *service
+	judged  []string      // the names of the faults during which the service is checked; nil: all
 	hold    time.Duration // how long a fault lasts at most
 	quiet   time.Duration // pause between faults
 	steps   int
@@ -138,35 +159,63 @@ func (n *nemesis) run(ctx context.Context, duration time.Duration) error {
 // cluster to be healthy.
 func (n *nemesis) step(ctx context.Context) error {
 	n.steps++
-	faults, chosen := n.plan.next(), &inUse{}
-	var names []string
+	if err := n.service.follow(ctx); err != nil {
+		return err
+	}
+	names, err := n.inject(ctx, n.plan.next())
+	if err != nil {
+		return fmt.Errorf("step %d: %w", n.steps, err)
+	}
+
+	took, err := n.testbed.recover(ctx)
+	if err != nil {
+		return fmt.Errorf("step %d, after %s: %w", n.steps, names, err)
+	}
+	n.testbed.timeline.note("healthy again %s after %s", took.Round(time.Millisecond), names)
+	n.worst = max(n.worst, took)
+	harness.Pause(ctx, n.quiet)
+	return ctx.Err()
+}
+
+// inject begins faults, checks the service of users if the faults leave a majority, and ends the faults.
+func (n *nemesis) inject(ctx context.Context, faults []fault) (names string, _ error) {
 	var heals []healFunc
-	random := rand.New(rand.NewPCG(n.seed, uint64(n.steps)))
+	var impaired []*harness.Node
+	chosen, failures, isJudged := &inUse{}, 0, true
 	for i, f := range faults {
-		names = append(names, f.name)
+		names = strings.TrimPrefix(names+" and "+f.name, " and ")
 		s := &injection{testbed: n.testbed, inUse: chosen, random: rand.New(rand.NewPCG(n.seed, uint64(n.steps)<<8|uint64(i)))}
+		if n.judged == nil || slices.Contains(n.judged, f.name) {
+			s.service = n.service
+		}
 		end, err := f.begin(ctx, s)
 		if err != nil {
-			return fmt.Errorf("step %d: begin %s: %w", n.steps, f.name, err)
+			return names, fmt.Errorf("begin %s: %w", f.name, err)
 		}
 		if end != nil {
 			heals = append(heals, end)
 		}
+		impaired, failures = append(impaired, s.impaired...), failures+s.failures
+		isJudged = isJudged && s.service != nil && s.failures > 0
 	}
-	if len(heals) > 0 {
-		harness.Pause(ctx, n.lasts(random))
+	if len(heals) == 0 {
+		return names, nil
 	}
+
+	// The faults last until users have been served, so that their end cannot be what has helped.
+	until := time.Now().Add(n.lasts(rand.New(rand.NewPCG(n.seed, uint64(n.steps)))))
+	var failed error
+	if isJudged && 2*failures < n.testbed.size {
+		if err := n.service.check(ctx, impaired); err != nil {
+			failed = fmt.Errorf("during %s: %w", names, err)
+		}
+	}
+	harness.Pause(ctx, time.Until(until))
+
 	if err := healAll(ctx, heals); err != nil {
-		return fmt.Errorf("step %d: end %s: %w", n.steps, strings.Join(names, " and "), err)
+		failed = errors.Join(failed, fmt.Errorf("end %s: %w", names, err))
 	}
-	took, err := n.testbed.recover(ctx)
-	if err != nil {
-		return fmt.Errorf("step %d, after %s: %w", n.steps, strings.Join(names, " and "), err)
-	}
-	n.testbed.timeline.note("healthy again %s after %s", took.Round(time.Millisecond), strings.Join(names, " and "))
-	n.worst = max(n.worst, took)
-	harness.Pause(ctx, n.quiet)
-	return ctx.Err()
+	return names, failed
 }
 
 // lasts draws how long a fault lasts: now and then longer than clients wait for

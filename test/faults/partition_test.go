@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,7 +65,26 @@ func (s *injection) halves() (one, other []*network.Host) {
 			other = append(other, h)
 		}
 	}
+
+	// Users are served if they and their apps are not shut in with the minority.
+	minority := one
+	if 2*size > len(nodes) {
+		minority = other
+	}
+	isShutIn := func(role harness.Role) bool { return slices.Contains(minority, s.host(role, 0)) }
+	if !isShutIn(harness.UserRole) && !isShutIn(harness.AppRole) {
+		s.impairOn(minority)
+	}
 	return one, other
+}
+
+// impairOn notes that the fault hits the nodes on some hosts.
+func (s *injection) impairOn(hosts []*network.Host) {
+	for _, n := range s.members() {
+		if slices.Contains(hosts, s.nodeHost(n)) {
+			s.impair(n)
+		}
+	}
 }
 
 // partition splits the network into two.
@@ -89,7 +109,7 @@ func isolateLeader(ctx context.Context, s *injection) (healFunc, error) {
 	if leader == nil {
 		leader = s.members()[s.random.IntN(len(s.members()))]
 	}
-	own := []*network.Host{s.nodeHost(leader)}
+	own := []*network.Host{s.nodeHost(s.impair(leader))}
 	from := s.nodeHosts()
 	if s.random.IntN(2) == 0 {
 		from = append(from, s.outsiders()...)
@@ -102,6 +122,10 @@ func bridge(_ context.Context, s *injection) (healFunc, error) {
 	nodes := shuffled(s.random, s.nodeHosts())
 	middle := 1 + (len(nodes)-1)/2
 	one, other := nodes[1:middle], nodes[middle:]
+
+	// Either half can be left without a leader, but never both.
+	s.impairOn(nodes[1:])
+	s.failures = len(one)
 	return s.cut(fmt.Sprintf("bridge partition: %s | %s, and %s between them", names(one), names(other), names(nodes[:1])), network.Both(one, other)), nil
 }
 

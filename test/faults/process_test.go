@@ -4,6 +4,7 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"syscall"
 	"time"
 
@@ -132,7 +133,7 @@ func rollingRestart(ctx context.Context, s *injection) (healFunc, error) {
 		if err := terminate(ctx, n); err != nil {
 			return nil, err
 		}
-		if err := n.Start(ctx); err != nil {
+		if err := errors.Join(s.checkService(ctx, n), n.Start(ctx)); err != nil {
 			return nil, err
 		}
 		if _, err := s.recover(ctx); err != nil {

@@ -22,7 +22,15 @@ import (
 // appCommand makes this binary a web app.
 const appCommand = "app"
 
+// wordVariable is what the app logs twice a second.
+const wordVariable = "WORD"
+
 func serveApp() int {
+	go func() {
+		for tick := time.Tick(500 * time.Millisecond); ; <-tick {
+			fmt.Println(os.Getenv(wordVariable))
+		}
+	}()
 	fmt.Fprintln(os.Stderr, http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "hello")
 	})))
@@ -59,7 +67,7 @@ func TestURLsWorkThroughNodesThatAppsCannotReach(t *testing.T) {
 	var clients sync.WaitGroup
 	for range 5 { // each needs a connection to the app
 		clients.Go(func() {
-			if err := w.get(ctx, through); err != nil {
+			if err := w.get(ctx, w.host(harness.ClientRole, 0), through); err != nil {
 				t.Error(err)
 			}
 		})
@@ -84,9 +92,9 @@ func (w *testbed) notHome(ctx context.Context) (*harness.Node, error) {
 }
 
 // get requests the app's page through a node.
-func (w *testbed) get(ctx context.Context, through *harness.Node) error {
+func (w *testbed) get(ctx context.Context, from *network.Host, through *harness.Node) error {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return w.host(harness.ClientRole, 0).Dial(ctx, through.URL)
+		return from.Dial(ctx, through.URL)
 	}}}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://web.localhost/", nil)
 	if err != nil {

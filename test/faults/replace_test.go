@@ -39,7 +39,7 @@ func removeRunning(ctx context.Context, s *injection) (healFunc, error) {
 	if err := s.awaitExit(ctx, n, wasRemoved); err != nil {
 		return nil, err
 	}
-	return nil, s.replace(ctx, n)
+	return nil, errors.Join(s.checkService(ctx, n), s.replace(ctx, n))
 }
 
 // removeAbsent removes a node that is down. When it starts again it must find out
@@ -58,7 +58,7 @@ func removeAbsent(ctx context.Context, s *injection) (healFunc, error) {
 	if err := s.awaitExit(ctx, n, wasRemoved); err != nil {
 		return nil, err
 	}
-	return nil, s.replace(ctx, n)
+	return nil, errors.Join(s.checkService(ctx, n), s.replace(ctx, n))
 }
 
 // loseData takes a node's data directory away, before or after its process
@@ -84,7 +84,7 @@ func loseData(ctx context.Context, s *injection) (healFunc, error) {
 	if err := s.remove(ctx, n); err != nil {
 		return nil, err
 	}
-	return nil, s.replace(ctx, n)
+	return nil, errors.Join(s.checkService(ctx, n), s.replace(ctx, n))
 }
 
 // remove removes a node from the cluster. There may be no leader for a moment.

@@ -75,12 +75,22 @@ func TestShortRun(t *testing.T) {
 func disturb(t *testing.T, o options) {
 	t.Helper()
 	t.Logf("seed %d; %q repeats this run", o.seed, o.repeat())
-	run := scenario{seed: o.seed, nodes: o.nodes, limit: o.duration + 10*time.Minute, repeat: o.repeat()}
+	run := scenario{seed: o.seed, nodes: o.nodes, limit: o.duration + 20*time.Minute, repeat: o.repeat()}
 	run.workloads = func(w *testbed) []load.Workload { return workloads(w, o) }
-	run.disturb = func(ctx context.Context, w *testbed) error {
-		n := &nemesis{testbed: w, seed: o.seed, plan: newPlan(o.seed, o.faults, !o.quick), hold: 6 * time.Second, quiet: time.Second}
+	run.disturb = func(ctx context.Context, w *testbed) (err error) {
+		users, err := startService(ctx, w)
+		defer func() { err = errors.Join(err, users.stop(ctx)) }()
+		if err != nil {
+			return fmt.Errorf("deploy the site of the users: %w", err)
+		}
+
+		n := &nemesis{testbed: w, service: users, seed: o.seed, plan: newPlan(o.seed, o.faults, !o.quick), hold: 6 * time.Second, quiet: time.Second}
 		if o.quick {
 			n.hold, n.quiet = 2*time.Second, 300*time.Millisecond
+			n.judged = []string{"stop", "isolated leader", "bridge partition"} // Their victims run, but cannot help.
+			if err := users.restartAllAtOnce(ctx); err != nil {
+				return err
+			}
 		}
 		harness.Pause(ctx, n.quiet)
 		return n.run(ctx, o.duration)
