@@ -29,16 +29,21 @@ type etcd struct {
 	load    string // path of the generator of load
 	initial string // the members, as etcd's flag wants them
 	members []*etcdMember
+	clients harness.Host // where the generator runs
 }
 
 // etcdMember is one etcd process.
 type etcdMember struct {
 	name, client, peer string // its name, and the addresses it listens on
+	host               harness.Host
 	cmd                *exec.Cmd
 }
 
-// startEtcd starts three members below dir and waits until all are healthy.
-func startEtcd(ctx context.Context, dir, load string) (*etcd, error) {
+// startEtcd starts three members below dir and waits until all are healthy. hosts is like harness.Cluster.Host.
+func startEtcd(ctx context.Context, dir, load string, hosts func(harness.Role, int) harness.Host) (*etcd, error) {
+	if hosts == nil {
+		hosts = func(harness.Role, int) harness.Host { return harness.Address("127.0.0.1") }
+	}
 	load, err := filepath.Abs(load)
 	if err == nil {
 		err = need("etcd", load)
@@ -49,14 +54,16 @@ func startEtcd(ctx context.Context, dir, load string) (*etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &etcd{dir: dir, load: load}
+	e := &etcd{dir: dir, load: load, clients: hosts(harness.ClientRole, 0)}
 	var initial []string
 	for i := range 3 {
 		addrs, err := freeAddrs(2)
 		if err != nil {
 			return nil, err
 		}
-		m := &etcdMember{name: fmt.Sprintf("e%d", i+1), client: addrs[0], peer: addrs[1]}
+		host := hosts(harness.NodeRole, i)
+		onHost := strings.NewReplacer("127.0.0.1", host.Addr()).Replace
+		m := &etcdMember{name: fmt.Sprintf("e%d", i+1), client: onHost(addrs[0]), peer: onHost(addrs[1]), host: host}
 		e.members = append(e.members, m)
 		initial = append(initial, m.name+"="+e.url(m.peer))
 	}
@@ -87,6 +94,7 @@ func (e *etcd) start(m *etcdMember) error {
 	m.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + e.dir}
 	m.cmd.Dir, m.cmd.Stdout, m.cmd.Stderr = e.dir, log, log
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	m.host.Enter(m.cmd)
 	return m.cmd.Start()
 }
 
@@ -107,7 +115,7 @@ func (e *etcd) await(ctx context.Context) error {
 	return harness.Until(ctx, 30*time.Second, func() error {
 		for _, m := range e.members {
 			var health struct{ Health string }
-			if err := ask(ctx, http.MethodGet, e.url(m.client)+"/health", &health); err != nil {
+			if err := e.ask(ctx, http.MethodGet, e.url(m.client)+"/health", &health); err != nil {
 				return err
 			}
 			if health.Health != "true" {
@@ -118,18 +126,20 @@ func (e *etcd) await(ctx context.Context) error {
 	})
 }
 
-// asking accepts every certificate: members on loopback make their own.
-var asking = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-
 // ask calls one of etcd's HTTP methods with an empty request.
-func ask(ctx context.Context, method, url string, reply any) error {
+func (e *etcd) ask(ctx context.Context, method, url string, reply any) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewBufferString("{}"))
 	if err != nil {
 		return err
 	}
-	res, err := asking.Do(req)
+	transport := &http.Transport{
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // The members make their own certificates.
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return e.clients.Dial(ctx, addr) },
+		DisableKeepAlives: true,
+	}
+	res, err := transport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
@@ -150,8 +160,10 @@ func (e *etcd) generator(ctx context.Context, l load) (*exec.Cmd, error) {
 			endpoints = append(endpoints, e.url(m.client))
 		}
 	}
-	return exec.CommandContext(ctx, e.load, "-endpoints="+strings.Join(endpoints, ","), "-op="+l.op,
-		fmt.Sprintf("-clients=%d", l.clients), fmt.Sprintf("-for=%s", l.last), fmt.Sprintf("-patience=%s", patience)), nil
+	cmd := exec.CommandContext(ctx, e.load, "-endpoints="+strings.Join(endpoints, ","), "-op="+l.op,
+		fmt.Sprintf("-clients=%d", l.clients), fmt.Sprintf("-for=%s", l.last), fmt.Sprintf("-patience=%s", patience))
+	e.clients.Enter(cmd)
+	return cmd, nil
 }
 
 // leader returns the member that leads.
@@ -163,7 +175,7 @@ func (e *etcd) leader(ctx context.Context) (*etcdMember, error) {
 			}
 			Leader string
 		}
-		if err := ask(ctx, http.MethodPost, e.url(m.client)+"/v3/maintenance/status", &status); err != nil {
+		if err := e.ask(ctx, http.MethodPost, e.url(m.client)+"/v3/maintenance/status", &status); err != nil {
 			return nil, err
 		}
 		if status.Leader == status.Header.ID {

@@ -63,13 +63,16 @@ func (t comparison) rows(what, peer string, wait bar) []row {
 // killAlternately stops the leaders of both systems in turn; etcd's less often,
 // after every few of ours.
 func killAlternately(ctx context.Context, c *harness.Cluster, peer system, how syscall.Signal) (comparison, error) {
+	stopLeaderOf := func(s system) func() (stoppedNode, error) {
+		return func() (stoppedNode, error) { return s.stopLeader(ctx, how) }
+	}
 	var t comparison
 	for n := range kills {
-		if err := t.ours.measure(ctx, own{c}, how); err != nil {
+		if err := t.ours.measure(ctx, own{c}, stopLeaderOf(own{c})); err != nil {
 			return t, err
 		}
 		if n%(kills/peerKills) == 0 {
-			if err := t.theirs.measure(ctx, peer, how); err != nil {
+			if err := t.theirs.measure(ctx, peer, stopLeaderOf(peer)); err != nil {
 				return t, err
 			}
 		}
@@ -77,9 +80,9 @@ func killAlternately(ctx context.Context, c *harness.Cluster, peer system, how s
 	return t, nil
 }
 
-// measure stops the leader while writers write, adds the outage that they saw,
-// and starts it again.
-func (o *outages) measure(ctx context.Context, s system, how syscall.Signal) (err error) {
+// measure begins a fault while writers write, adds the outage that they saw,
+// and ends the fault.
+func (o *outages) measure(ctx context.Context, s system, fault func() (stoppedNode, error)) (err error) {
 	g, err := begin(ctx, s, load{clients: probes, op: "probe"})
 	if err != nil {
 		return err
@@ -96,12 +99,12 @@ func (o *outages) measure(ctx context.Context, s system, how syscall.Signal) (er
 	if err := w.await(ctx, time.Now()); err != nil {
 		return err
 	}
-	hit, err := s.stopLeader(ctx, how)
+	hit, err := fault()
 	if err != nil {
 		return err
 	}
 	if err := w.await(ctx, time.Now()); err != nil {
-		return fmt.Errorf("%s after its leader's end: %w", s.name(), err)
+		return fmt.Errorf("%s during the fault: %w", s.name(), errors.Join(err, hit.again(ctx)))
 	}
 	if err := stop(); err != nil {
 		return err

@@ -82,6 +82,7 @@ func (o options) benchmarks() []benchmark {
 		{name: "logs", run: measureLogs},
 		{name: urlName, run: o.inTurns(rounds, measureURL)},
 		{name: "burst", run: measureBurst},
+		{name: "partial", run: measurePartial, long: true},
 		{name: "release", run: measureRelease, long: true},
 		{name: sleepName, run: measureSleep, long: true},
 		{name: "visitor", run: measureVisitor, long: true},

@@ -32,9 +32,16 @@ func (s own) generator(ctx context.Context, l load) (*exec.Cmd, error) {
 			addrs = append(addrs, n.Addr)
 		}
 	}
-	cmd := exec.CommandContext(ctx, "/proc/self/exe", loadCommand, "-addrs="+strings.Join(addrs, ","), "-ca="+s.CA,
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, self, loadCommand, "-addrs="+strings.Join(addrs, ","), "-ca="+s.CA,
 		fmt.Sprintf("-clients=%d", l.clients), "-op="+l.op, fmt.Sprintf("-for=%s", l.last))
 	cmd.Env = append(os.Environ(), tokenVariable+"="+s.Token)
+	if s.Host != nil {
+		s.Host(harness.ClientRole, 0).Enter(cmd)
+	}
 	return cmd, nil
 }
 
@@ -76,7 +83,11 @@ func (s own) stopLeader(ctx context.Context, how syscall.Signal) (stoppedNode, e
 // as a voter that is there.
 func (s own) await(ctx context.Context) error {
 	for _, n := range s.Nodes {
-		conn, err := client.New(client.Config{Addrs: []string{n.Addr}, CA: s.CA, Token: s.Token})
+		cfg := client.Config{Addrs: []string{n.Addr}, CA: s.CA, Token: s.Token, Stay: true}
+		if s.Host != nil {
+			cfg.Dial = s.Host(harness.ClientRole, 0).Dial
+		}
+		conn, err := client.New(cfg)
 		if err != nil {
 			return err
 		}
@@ -92,7 +103,7 @@ func (s own) await(ctx context.Context) error {
 				return err
 			}
 			for _, m := range reply.GetMembers() {
-				if m.GetSuffrage() != "voter" || m.GetGossip() != "alive" {
+				if m.GetSuffrage() != "voter" || m.GetGossip() != "alive" || !m.Responds() {
 					return fmt.Errorf("node %s is %s and %s", m.GetNode().GetName(), m.GetGossip(), m.GetSuffrage())
 				}
 			}

@@ -16,7 +16,7 @@ type peer interface {
 // startPeer starts three nodes of what the caller wants to compare with, below dir.
 func (o options) startPeer(ctx context.Context, dir string) (peer, error) {
 	if o.against == "" {
-		return startEtcd(ctx, dir, filepath.Join("bin", "tools", "etcdload"))
+		return startEtcd(ctx, dir, filepath.Join("bin", "tools", "etcdload"), nil)
 	}
 	c, err := startCluster(ctx, o.against, dir, "other")
 	if err != nil {
