@@ -274,11 +274,11 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
 		rpcversion.New(rpcversion.Config{
-			State:         replicated,
-			NodeID:        a.cluster.Self.GetId(),
-			Servers:       servers,
-			ReachesLeader: a.cluster.Consensus.ReachesLeader,
-			IsCutOff:      a.cluster.Membership.Health.IsCutOff,
+			State:       replicated,
+			NodeID:      a.cluster.Self.GetId(),
+			Servers:     servers,
+			HearsLeader: a.cluster.Consensus.HearsLeader,
+			IsCutOff:    a.cluster.Membership.Health.IsCutOff,
 		}),
 		rpcauth.New(rpcauth.Config{State: replicated, URLs: a.uiURLs}),
 		a.newSSO(replicated),

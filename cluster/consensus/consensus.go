@@ -151,6 +151,13 @@ func (c *Consensus) ReachesLeader() bool {
 	return id != "" && (id == c.Replica.id || c.leader.peers.Connected(id))
 }
 
+// HearsLeader is ReachesLeader, but turns false as soon as a few heartbeats are missing. That is long before Raft
+// gives up the leader, and may be a false alarm.
+func (c *Consensus) HearsLeader() bool {
+	isFresh := c.LeaderID() == c.Replica.id || time.Since(c.Replica.Raft.LastContact()) < c.Replica.Heartbeat/3
+	return isFresh && c.ReachesLeader()
+}
+
 // Leading returns this node's term as leader. It returns nil if the node does not lead, or has not applied everything
 // from earlier terms yet.
 func (c *Consensus) Leading() *LeaderTerm { return c.leadership.leading() }

@@ -18,8 +18,8 @@ type Config struct {
 	State   *call.State
 	NodeID  string
 	Servers func() []string // addresses of all members
-	// ReachesLeader tells about this moment, and IsCutOff about the last seconds. Both may be nil.
-	ReachesLeader, IsCutOff func() bool
+	// HearsLeader tells about this moment, and IsCutOff about the last seconds. Both may be nil.
+	HearsLeader, IsCutOff func() bool
 }
 
 // Service answers for package waypoint.version.
@@ -48,7 +48,7 @@ func (s *Service) Get(ctx context.Context, _ *versionpb.GetRequest) (*versionpb.
 	if s.cfg.IsCutOff != nil && s.cfg.IsCutOff() {
 		reply.Drained = true
 	}
-	reply.Leaderless = s.cfg.ReachesLeader != nil && !s.cfg.ReachesLeader()
+	reply.Leaderless = s.cfg.HearsLeader != nil && !s.cfg.HearsLeader()
 
 	if call.From(ctx).HasValidToken {
 		reply.Servers = s.cfg.Servers()
