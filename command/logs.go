@@ -153,7 +153,12 @@ type logReader struct {
 	node     string // the server of the current stream
 	received bool   // a message has arrived, on this stream or an earlier one
 	broken   bool   // the user has been told of a lost connection, and no message has arrived since
+
+	falseStarts int // streams that have broken before the first message
 }
+
+// maxFalseStarts is how many of five servers may fail.
+const maxFalseStarts = 2
 
 func (r *logReader) run(ctx context.Context) error {
 	defer r.screen.Close()
@@ -176,10 +181,17 @@ func (r *logReader) run(ctx context.Context) error {
 
 // retry reports whether to continue with another server, and tells the user once.
 func (r *logReader) retry(err error) bool {
-	if !cli.StreamBroken(err) || !r.received {
+	if !cli.StreamBroken(err) {
 		return false
 	}
 	r.cc.Avoid(r.node)
+
+	// A server may fail before its first message. A cluster that was never reached is an error, also with -follow.
+	if !r.received {
+		r.falseStarts++
+		return r.node != "" && r.falseStarts <= maxFalseStarts
+	}
+
 	r.request.After = r.screen.After()
 	if r.broken {
 		return true

@@ -94,6 +94,12 @@ func TestLogsResumeOnAnotherNodeWithoutDuplicates(t *testing.T) {
 	}
 }
 
+func TestLogsOutlastAServerThatFailsBeforeItsFirstMessage(t *testing.T) {
+	w, asked := logsWorld(t)
+	tells(w.Cluster, asked, []any{errs.New(errs.Unavailable, "node lost")}, []any{batch(idA, line(1, "one"))})
+	w.Prints("\n00000A | one\n", "logs")
+}
+
 func TestLogsJSONHasEachLineOnce(t *testing.T) {
 	w, asked := logsWorld(t)
 	tells(w.Cluster, asked,

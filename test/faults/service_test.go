@@ -171,6 +171,10 @@ func (s *service) timed(ctx context.Context, name string, do step) error {
 }
 
 func (s *service) haveLogged(word string) error {
+	if task.IsClosed(s.logs.Ended()) {
+		return errors.New(`"waypoint logs -f" has ended`)
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	count := 0
