@@ -152,7 +152,7 @@ func (s *survey) serversToDial(from *facts) (nodes []*clusterpb.Node) {
 		node := member.GetNode()
 		isOwn := from.Node != nil && from.Node.NodeID == node.GetId()
 		isGone := node.GetName() == s.replacedServer() && s.machineOf(node) == nil
-		if member.GetGossip() == "alive" && !isOwn && !isGone {
+		if member.Responds() && !isOwn && !isGone {
 			nodes = append(nodes, s.withPresentAddr(node))
 		}
 	}
