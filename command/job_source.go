@@ -23,8 +23,8 @@ import (
 	"waypoint/runner/projectfile"
 )
 
-// sendTries is how many times the command tries to send a folder. If a node is lost, the next try goes to another
-// node.
+// sendTries is how many times the command tries to send a folder. If a node is lost or its disk fails, the next try
+// goes to another node.
 const sendTries = 5
 
 // chooseSource decides where a remote job gets the project from. It uses the project's Git repository or stored
@@ -96,7 +96,13 @@ func (opts *jobFlags) sendFolder(
 		}
 	}
 	tries := 0
-	retry := func(err error) bool { return errs.Is(err, errs.Unavailable) && tries < sendTries }
+	retry := func(err error) bool {
+		isDiskFault := errs.Is(err, errs.Exhausted) || errs.Is(err, errs.Internal)
+		if isDiskFault {
+			cc.Avoid(cc.Current())
+		}
+		return (isDiskFault || errs.Is(err, errs.Unavailable)) && tries < sendTries
+	}
 	policy := resume.Policy{MinPause: minStreamPause, MaxPause: maxStreamPause, Retry: retry}
 	err = policy.Run(ctx, func(ctx context.Context, _ func()) (err error) {
 		tries++

@@ -67,7 +67,7 @@ func takesFolders(f *clitest.Cluster, failures ...error) <-chan []string {
 
 func TestRemoteJobGetsTheProjectsFolder(t *testing.T) {
 	w, _ := ready(t)
-	taken := takesFolders(w.Cluster, errs.New(errs.Unavailable, "node lost"))
+	taken := takesFolders(w.Cluster, errs.New(errs.Unavailable, "node lost"), errs.New(errs.Exhausted, "no room"))
 	w.WriteFile(".gitignore", "*.log\n")
 	w.WriteFile("a.log", "")
 	below := filepath.Join(w.Dir, "src")
@@ -83,7 +83,7 @@ func TestRemoteJobGetsTheProjectsFolder(t *testing.T) {
 	if got := submittedSpec(w); got.GetUploadId() != folderID || got.GetFolder() != "" {
 		t.Errorf("submitted %v", got)
 	}
-	takesFolders(w.Cluster, errs.New(errs.Exhausted, "the node has no room"))
+	takesFolders(w.Cluster, slices.Repeat([]error{errs.New(errs.Exhausted, "the node has no room")}, sendTries)...)
 	if code, _, stderr := w.Run("up", "-remote"); code != cli.ExitFailure || !strings.Contains(stderr, "send the project's folder: the node has no room") {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
