@@ -15,8 +15,8 @@ import (
 	"waypoint/test/trials"
 )
 
-// perRun is how long one of several runs takes.
-const perRun = 4 * time.Minute
+// perRun is how long one of several runs takes, which is about what it needs to inject each fault once.
+const perRun = 10 * time.Minute
 
 // TestLongRuns does several runs, with three and five nodes in turn, or only the
 // one of the given seed.

@@ -88,9 +88,6 @@ func disturb(t *testing.T, o options) {
 		if o.quick {
 			n.hold, n.quiet = 2*time.Second, 300*time.Millisecond
 			n.judged = []string{"stop", "isolated leader", "bridge partition"} // Their victims run, but cannot help.
-			if err := users.restartAllAtOnce(ctx); err != nil {
-				return err
-			}
 		}
 		harness.Pause(ctx, n.quiet)
 		return n.run(ctx, o.duration)

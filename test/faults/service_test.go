@@ -73,13 +73,13 @@ func startService(ctx context.Context, w *testbed) (*service, error) {
 	if err != nil {
 		return s, err
 	}
-	return s, harness.DeployWeb(ctx, s.site, siteInstances, self, appCommand)
-}
+	if err := harness.DeployWeb(ctx, s.site, siteInstances, self, appCommand); err != nil {
+		return s, err
+	}
 
-// restartAllAtOnce saves each check the 17 s of a rolling restart.
-func (s *service) restartAllAtOnce(ctx context.Context) error {
-	_, err := s.site.Run(ctx, "config", "policy", "-max-unavailable=100%")
-	return err
+	// A rolling restart would add 17 s to each check.
+	_, err = s.site.Run(ctx, "config", "policy", "-max-unavailable=100%")
+	return s, err
 }
 
 // follow makes sure that a reader of the site's logs runs before a fault begins. The last one may have ended without a quorum.
