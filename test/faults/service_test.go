@@ -135,7 +135,7 @@ func (s *service) check(ctx context.Context, impaired []*harness.Node) error {
 		err = s.timed(ctx, "requests", eventually(func(ctx context.Context) error { return s.visit(ctx, impaired) }))
 	}
 	if err == nil {
-		err = s.timed(ctx, "exec", command(s.site, "exec", "--", "true"))
+		err = s.timed(ctx, "exec", s.exec)
 	}
 
 	if err != nil {
@@ -145,6 +145,16 @@ func (s *service) check(ctx context.Context, impaired []*harness.Node) error {
 
 	deploying.Wait()
 	return errors.Join(err, deployErr, jobErr)
+}
+
+// exec runs a command in an instance. If a link breaks just while a session opens, only the user can decide to run it again.
+func (s *service) exec(ctx context.Context) error {
+	for {
+		_, err := s.site.Run(ctx, "exec", "--", "true")
+		if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "the command may have been started") {
+			return err
+		}
+	}
 }
 
 // step is one thing that a user does, or waits for.
