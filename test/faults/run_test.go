@@ -59,7 +59,14 @@ func workloads(w *testbed, o options) []load.Workload {
 	apps := load.NewApps(w.cluster)
 	registers, snapshots, exec := load.NewRegisters(w.cluster), load.NewSnapshots(w.cluster), load.NewExec(apps)
 	registers.Seed, snapshots.Seed, exec.Seed = o.seed, o.seed, o.seed
-	return []load.Workload{registers, snapshots, load.NewSet(w.cluster), load.NewJobs(w.cluster), apps, load.NewLogs(apps), exec}
+
+	// In a large state, each new variable makes the servers add up the sizes of its project's others. With 20,000 names,
+	// a node that joins would need minutes for the log.
+	set := load.NewSet(w.cluster)
+	if !o.quick {
+		set.Rate = 2
+	}
+	return []load.Workload{registers, snapshots, set, load.NewJobs(w.cluster), apps, load.NewLogs(apps), exec}
 }
 
 // quick is the list of faults that a short run has time for.
