@@ -3,9 +3,11 @@ package operator
 import (
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/command/output"
 	"waypoint/internal/amount"
 )
 
@@ -33,6 +35,23 @@ func healthCells(h *clusterpb.Health, lastContactMs uint64) (health, contact, la
 		lag = fmt.Sprint(h.GetLag())
 	}
 	return health, contact, lag
+}
+
+// showHealth prints a table of its own, because the lines of the members have no room for it.
+func showHealth(w io.Writer, members []*clusterpb.Member) error {
+	if !slices.ContainsFunc(members, func(m *clusterpb.Member) bool { return m.GetHealth() != nil }) {
+		return nil
+	}
+
+	table := output.NewTable("NAME", "HEALTH", "CONTACT", "LAG")
+	for _, m := range members {
+		health, contact, lag := healthCells(m.GetHealth(), m.GetHealth().GetLastContactMs())
+		table.Row(m.GetNode().GetName(), health, contact, lag)
+	}
+	if _, err := fmt.Fprintln(w); err != nil {
+		return err
+	}
+	return table.Write(w)
 }
 
 func formatContact(d time.Duration) string {

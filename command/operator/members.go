@@ -24,7 +24,7 @@ are moved to other nodes. SUFFRAGE is "voter", or "nonvoter" while a node is cat
 machines. ARCHIVE is the age of the newest snapshot archive that the node has saved automatically (see "waypoint
 server run -archive-dir"). The star marks the leader.
 
-A second table shows the log history and the drains of nodes that have any. It counts lines since the node started.`,
+Another table shows the log history and the drains of nodes that have any. It counts lines since the node started.`,
 		Examples: `waypoint operator members`,
 		Flags:    f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -41,15 +41,13 @@ A second table shows the log history and the drains of nodes that have any. It c
 
 func showMembers(w io.Writer, env *cli.Env, reply *clusterpb.MembersResponse) error {
 	members := reply.GetMembers()
-	table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "HEALTH", "CONTACT", "LAG",
-		"RELEASE", "BOOTED", "ARCHIVE", "ID")
+	table := output.NewTable("", "NAME", "ADDRESS", "GOSSIP", "SUFFRAGE", "RELEASE", "BOOTED", "ARCHIVE", "ID")
 	for _, m := range members {
 		node := m.GetNode()
 		booted := output.Ago(env.Now(), node.GetBootedAt())
 		archived := output.Ago(env.Now(), m.GetArchives().GetCompletedAt())
-		health, contact, lag := healthCells(m.GetHealth(), m.GetHealth().GetLastContactMs())
 		table.Row(leaderMark(m.GetLeader()), node.GetName(), node.GetAddr(), formatGossip(m), m.GetSuffrage(),
-			health, contact, lag, node.GetBuild().GetRelease(), booted, archived, node.GetId())
+			node.GetBuild().GetRelease(), booted, archived, node.GetId())
 	}
 	if err := output.TableOrHint(table, "No members.")(w); err != nil {
 		return err
@@ -58,6 +56,9 @@ func showMembers(w io.Writer, env *cli.Env, reply *clusterpb.MembersResponse) er
 		return err
 	}
 	if err := showArchiveErrors(w, members); err != nil {
+		return err
+	}
+	if err := showHealth(w, members); err != nil {
 		return err
 	}
 	return showTolerance(w, reply.FailureTolerance, clusterpb.HasLeader(members))

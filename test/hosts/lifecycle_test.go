@@ -58,7 +58,7 @@ func failUpgradeAndGoBack(t *testing.T, l *Lab, from string) {
 	}
 	failed := regexp.MustCompile(`stopped at (\w)`).FindStringSubmatch(printed)[1]
 	l.Machine(failed).Run(restore)
-	l.Until(time.Minute, func() error { return l.wantOutput(`(?s)(alive +voter [^\n]* 0\.2\..*){3}`, "operator", "members") })
+	l.Until(time.Minute, func() error { return l.wantOutput(`(?s)(alive +voter +0\.2\..*){3}`, "operator", "members") })
 	for _, m := range l.Machines {
 		m.Run("rm " + dropIn + "/only-old.conf && systemctl daemon-reload")
 	}
