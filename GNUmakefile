@@ -136,15 +136,15 @@ forget-programs:
 ci: ## as root: all that a change must pass, with the race detector; continues the last run of this commit (FRESH=1: starts over)
 	@.ci/run
 
-# These are the last stages of "ci". They use the programs that "test" has just built.
-ci-suites: testsum
+# These are the last stages of "ci". There, they use the programs that "test" has just built.
+ci-suites: testsum forget-programs
 	@{ $(go_test_race) -json -count=1 -p=3 -parallel=4 $(suite_packages) || true; } | \
 		bin/tools/testsum -skipped -repeat='$(go_test_race) -json -count=1' $(suite_packages)
 
-ci-faults: testsum
+ci-faults: testsum forget-programs
 	@$(go_test_race) -json -count=1 -p=1 $(alone_packages) | bin/tools/testsum -skipped
 
-ci-power-cut:
+ci-power-cut: forget-programs
 	@if reason=$$(test/hosts/supported); then $(MAKE) --no-print-directory test-power-cut; \
 	else printf '\nNOT RUN: the test that cuts the power of a machine, because %s.\n' "$$reason"; fi
 
