@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"waypoint/api/versionpb"
@@ -115,4 +116,34 @@ func (c *Client) awaitHelpful(ctx context.Context, addr string) bool {
 		}
 	}
 	return false
+}
+
+// leaderWait is how long a stream of PreferLeader looks for a better node. Without a quorum, there is none.
+const leaderWait = time.Second
+
+type preferLeaderKey struct{}
+
+// PreferLeader makes the first stream of ctx avoid a node that has only just lost its leader, and is not drained yet. It is
+// for a stream that cannot be opened twice, such as that of an exec session.
+func PreferLeader(ctx context.Context) context.Context {
+	return context.WithValue(ctx, preferLeaderKey{}, &atomic.Bool{})
+}
+
+// leaveForLeader leaves a node if PreferLeader asks for that, and reports whether it has.
+func (c *Client) leaveForLeader(ctx context.Context, node *nodeConn) bool {
+	wasUsed, _ := ctx.Value(preferLeaderKey{}).(*atomic.Bool)
+	if wasUsed == nil || wasUsed.Swap(true) || !node.wasLeaderless || c.cfg.Stay {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	better := c.compareNodes(ctx, node)
+	if better == "" {
+		return false
+	}
+
+	c.endpoints.prefer([]string{better})
+	c.leave(node)
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/api/logspb"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/test/must"
@@ -44,6 +45,36 @@ func TestASlowCallMovesOnlyToANodeThatCanDoBetter(t *testing.T) {
 			}
 			if got, first := want.header(want.calls()-1, protocol.HeaderRequestID), own.header(1, protocol.HeaderRequestID); got != first {
 				t.Errorf("the request ID is %s, want that of the first try, %s", got, first)
+			}
+		})
+	}
+}
+
+func TestAStreamThatPrefersALeaderMovesOnlyToANodeWithOne(t *testing.T) {
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
+	for name, hasQuorum := range map[string]bool{"another node has a leader": true, "no node has one": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			own, other := startNode(t, cert), startNode(t, cert)
+			for _, n := range []*node{own, other} {
+				n.set(func() {
+					n.leaderless = n == own || !hasQuorum
+					n.stream = func(logspb.Logs_StreamServer) error { return nil }
+				})
+			}
+			client := newClient(t, Config{Addrs: []string{own.addr, other.addr}, CA: ca.Pin()})
+			client.tuning.stagger = time.Hour // so that the first connection is to own
+
+			_, err := logspb.NewLogsClient(client.Conn()).Stream(PreferLeader(t.Context()), &logspb.StreamRequest{})
+			must.NoError(t, err)
+
+			want := own.addr
+			if hasQuorum {
+				want = other.addr
+			}
+			if got := client.Current(); got != want {
+				t.Errorf("the stream goes to %s, want %s", got, want)
 			}
 		})
 	}

@@ -29,6 +29,11 @@ func (n conn) NewStream(
 		if err != nil {
 			return nil, toErrs(err)
 		}
+		if n.c.leaveForLeader(ctx, node) {
+			node.release()
+			continue
+		}
+
 		s, err := n.c.openStream(ctx, node, desc, method, id, opts)
 		if err == nil {
 			affinity.set(node)

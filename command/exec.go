@@ -15,6 +15,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
+	"waypoint/client"
 	"waypoint/client/exec"
 	"waypoint/command/cli"
 	"waypoint/command/output"
@@ -89,7 +90,7 @@ func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find d
 				return err
 			}
 		}
-		return runExec(ctx, env, cc, open)
+		return runExec(client.PreferLeader(ctx), env, cc, open)
 	})
 }
 
