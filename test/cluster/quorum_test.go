@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"sync"
 	"testing"
 	"time"
@@ -26,16 +27,20 @@ func TestWithoutQuorum(t *testing.T) {
 	g.Nodes[(home+2)%3].Stop()
 
 	projects, shop := projectpb.NewProjectServiceClient(c.Conn()), &projectpb.GetProjectRequest{Name: "shop"}
+
+	// These calls last until their deadline, so it does not grow with the load.
+	expiring, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
 	var failing sync.WaitGroup
 	defer failing.Wait()
 	failing.Go(func() {
-		_, err := projects.ApplyProject(g.context(10*time.Second), &projectpb.ApplyProjectRequest{Name: "late"})
+		_, err := projects.ApplyProject(expiring, &projectpb.ApplyProjectRequest{Name: "late"})
 		if !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.OutcomeUnknown) {
 			t.Errorf("a write: %v", err)
 		}
 	})
 	failing.Go(func() {
-		if _, err := projects.GetProject(g.context(20*time.Second), shop); !errs.Is(err, errs.Unavailable) {
+		if _, err := projects.GetProject(expiring, shop); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("a linearizable read: %v", err)
 		}
 	})
